@@ -396,7 +396,7 @@ func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, er
 		return nil, false, nil
 	}
 	data := make([]byte, h.blocks*pageBytes)
-	if err := device.ReadFull(j.dev, data, j.base+blocksAt); err != nil && h.blocks > 0 {
+	if err := device.ReadFull(j.dev, data, j.base+blocksAt); err != nil {
 		return nil, false, err
 	}
 	for i := range entries {

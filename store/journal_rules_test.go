@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"clade/raid"
+	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -77,6 +78,7 @@ func TestWhichGroupsAreReplayed(t *testing.T) {
 		"that a recovery has cut off":   {prepare: func() { j.incarnation++ }},
 		"from before the checkpoint":    {func() { j.incarnation, j.current = 3, 6 }, true},
 		"shorter than its header":       {prepare: func() { forge(metaAt, 9) }},
+		"with too many entries":         {prepare: func() { j.size = 1 << 30; forge(metaAt, metaBytesMax+1) }},
 		"with an unknown entry":         {prepare: func() { forge(metaAt, pageBytes) }},
 		"with a surplus block":          {prepare: func() { forge(blocksAt, 3) }},
 		"beyond the journal's end":      {prepare: func() { j.size = 2 * pageBytes }},
@@ -113,6 +115,14 @@ func TestAnUnreadablePlaceOfAGroupIsAnError(t *testing.T) {
 		if _, _, _, _, err := j.read(position{off: c.expectedAt, lsn: 6}); !errors.Is(err, c.want) {
 			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
+	}
+}
+
+func TestUnreadableBlocksAreNoTornWrite(t *testing.T) {
+	j, dev := journalWith(t, someGroup())
+	dev.unreadable = []int64{pageBytes}
+	if _, _, _, _, err := j.read(j.tail); !errors.Is(err, errMedium) {
+		t.Errorf("got %v", err)
 	}
 }
 
@@ -174,6 +184,22 @@ func TestAnOversizedGroupIsWrittenAloneAndFreesItsMemory(t *testing.T) {
 	if j.giveBack(j.building); cap(j.buf) > 0 || j.free != nil {
 		t.Error("the journal keeps the group's memory")
 	}
+}
+
+// A later group proves to a replay that the earlier ones were durable.
+func TestNoGroupIsWrittenWhileAnotherIsInFlight(t *testing.T) {
+	j := journal{dev: newFlawedDevice(64 << 10), vols: &volumes{}, size: 1 << 30, building: &group{}}
+	j.seal()
+	j.vols.pinned = j.size
+	if j.seal(); !j.groupWanted() {
+		t.Error("a journal that fills up forgets its seal")
+	}
+	j.beginGroup()
+	rule.WithoutAssertions(func() {
+		if j.beginGroup().Run() == nil {
+			t.Error("a second group is written")
+		}
+	})
 }
 
 func TestMalformedCheckpointsAreRejected(t *testing.T) {

@@ -273,7 +273,7 @@ func (d *Disk) redo(e *entry, lsn uint64) error {
 			r.repairFrom(e.rec)
 			return nil
 		}
-		if e.rec.Seq > max(v.applied, v.base) || e.rec.Seq > v.endseq() {
+		if e.rec.Seq > max(v.applied, v.base) {
 			v.push(&record{Record: e.rec, lsn: lsn, long: e.long})
 		}
 	case entryFence:

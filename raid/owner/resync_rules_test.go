@@ -62,6 +62,7 @@ func TestWhenAResyncedDiskIsProposedAsInSync(t *testing.T) {
 		"is being dropped":          func(_ *Owner, x *disk) { x.away.drop = dropDamaged },
 		"has lost its stream":       func(_ *Owner, x *disk) { x.link.started, x.list.storedNo = false, 2 },
 		"another has not started":   func(o *Owner, _ *disk) { o.disks[0].chain.known = false },
+		"a migration copies again":  func(o *Owner, _ *disk) { o.migration, o.v.Copied = &migrator{}, 1 },
 		"another lacks the list":    func(o *Owner, _ *disk) { o.disks[0].link.started = false },
 		"a predecessor looks alike": func(o *Owner, _ *disk) { o.lists.outdate() },
 	} {
@@ -178,6 +179,68 @@ func TestWhichSourcesAreDoubtedAfterAForce(t *testing.T) {
 		v.ForcedIn = forcedIn
 		if got := doubted(v, 3, raid.DiskSet{1}); !slices.Equal(got, want) {
 			t.Errorf("forced in epoch %d: %v, want %v", forcedIn, got, want)
+		}
+	}
+}
+
+func TestAResyncEndsOnlyWhenWrongParitiesAreMarked(t *testing.T) {
+	for _, fails := range []bool{false, true} {
+		o, x := rejoining()
+		o.resyncStep()
+		j := o.joins.of(x)
+		j.step, j.againNs, j.marking = joinCopying, 0, 1
+		if o.resyncStep(); j.step != joinCopying {
+			t.Fatal("the resync ends before the answer")
+		}
+		j.marking, j.markFailed = 0, fails
+		if o.resyncStep(); (j.step == joinClosing) == fails {
+			t.Errorf("marking fails: %v, step %d", fails, j.step)
+		}
+	}
+}
+
+func TestARefusedCopyIsRepeatedOnlyIfItWasPartial(t *testing.T) {
+	j := newJoin(&disk{}, 5)
+	if j.refused(&fillJob{}, second) || j.todo.len > 0 {
+		t.Error("the copy of a whole region is repeated")
+	}
+}
+
+func TestListsRecordThePlacementAndStepOnlyAfterWrites(t *testing.T) {
+	o, _ := rejoining()
+	o.lists = inSyncLists{aging: true}
+	o.PlaceInSyncLists()
+	o.KeepInSyncLists(second) // an upgrade finishes while the volume is served
+	if l := o.lists.current; l.Places != o.v.Places() || !slices.Equal(l.In, raid.DiskSet{1, 2}) {
+		t.Errorf("the first list is %+v", l)
+	}
+	for _, want := range []bool{true, false} {
+		o.storeLists()
+		o.now += stepEveryNs
+		if o.lists.stepIfDue(o.disks, &o.progress) != want {
+			t.Errorf("the list takes a step: %v", !want)
+		}
+	}
+}
+
+// A disk that was dropped may still receive the batch, which must then have its original contents.
+func TestACommitReusesOnlyMemoryThatNoDiskNeeds(t *testing.T) {
+	for _, late := range []raid.DiskID{0, 1, 3} {
+		o, dest := rejoining()
+		o.shards.destinations = []*destination{{x: dest}, nil, nil}
+		for _, x := range o.disks {
+			if x.id != late {
+				x.chain.acked = 10
+			}
+		}
+		r := o.cache.get(raid.RowKey{})
+		r.pendSeq, r.pend[0] = 10, make([]byte, raid.BlockBytes)
+		o.locks.prepared(r.key.Region())
+		b := &batch{seq: 10, disks: o.disks, headers: make([]raid.ReqHeader, 1),
+			rows: []batchRow{{row: r, fresh: slices.Clone(r.pend)}}}
+		o.committed(b)
+		if free := late == 0; r.ours.Has(0) != free || (b.headers != nil) != free || r.pend[0] != nil {
+			t.Errorf("disk %d is late: reuses blocks %b and headers %v", late, r.ours, b.headers)
 		}
 	}
 }

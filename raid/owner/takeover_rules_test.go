@@ -155,6 +155,14 @@ func TestWhereATakeoverEndsTheHistory(t *testing.T) {
 		{"beside older leftovers", keeps6, func() { c.batch(1, 6, 1); c.batch(2, 6, 1, 2, 3); c.batch(1, 6, 3) }},
 		{"a void batch", keepsAll, func() { void6(); c.batch(2, 6, 1, 2, 3) }},
 		{"beside a void batch", keeps6, func() { void6(); c.batch(2, 6, 1); c.batch(1, 6, 1, 2, 3) }},
+		{"in sparse journals", "keep [1 2 3], wipe [], 5 to 8", func() {
+			for _, seq := range []raid.Seq{2, 6, 7, 8} {
+				c.batch(2, seq, 1, 2, 3)
+			}
+		}},
+		{"void on one disk", keepsAll, func() { c.batch(1, 6, 1, 2, 3); c.disk[3].Start = 1 }},
+		{"before a newer epoch's", keeps6, func() { c.batch(1, 6, 1, 2, 3); c.batch(2, 7, 1) }},
+		{"a gap and a leftover", keeps6, func() { c.batch(2, 4, 3); c.batch(2, 6, 1, 2, 3); c.batch(1, 6, 3) }},
 		{"before a disk joined", keeps6, func() { c.batch(2, 6, 1, 2); c.v.Member(3).Came = 3 }},
 		{"only on a damaged disk", wipes3, func() {
 			c.batch(2, 6, 3)
@@ -179,8 +187,16 @@ func TestWhereATakeoverEndsTheHistory(t *testing.T) {
 func TestWhereATakeoverEndsAfterTooManyLosses(t *testing.T) {
 	var c takeoverCase
 	lose := func() { c.v.GoneForGood = raid.DiskSet{2, 3}; c.disk[2] = nil; c.disk[3].Damaged = true }
+	void := func(d raid.DiskID) { c.disk[d].Start = 1 } // its batches of epoch 1 above 3 then do not count
 	c.check(t, false, []takeoverRow{
 		{"behind gaps", "keep [1], wipe [3], 5 to 9", func() { lose(); c.batch(2, 7, 3); c.batch(2, 9, 1) }},
+		{"without a gap", "keep [1], wipe [3], 5 to 6", func() { lose(); c.batch(2, 6, 1); c.batch(1, 9, 1); void(1) }},
+		{"up to a void batch", "keep [1], wipe [3], 5 to 7", func() {
+			lose()
+			c.batch(2, 7, 1)
+			c.batch(1, 9, 1)
+			void(1)
+		}},
 		{"a damaged disk's seq", "keep [1], wipe [3], 8 to 8", func() { lose(); c.disk[3].Commit = 8 }},
 		{"a stale disk's seq", "keep [1], wipe [3], 8 to 8", func() { lose(); c.stale(2, 8); c.v.Member(1).Stale = 9 }},
 		{"an epoch's end", "keep [1], wipe [3], 8 to 8", func() { lose(); c.v.Hist[0].End = 8 }},
@@ -190,7 +206,6 @@ func TestWhereATakeoverEndsAfterTooManyLosses(t *testing.T) {
 func TestWhichDisksATakeoverDistrusts(t *testing.T) {
 	var c takeoverCase
 	const has6, lacks6 = "keep [1 2 3], wipe [], 6 to 6", "keep [1 2], wipe [3], 6 to 6"
-	noLists := func() { c.disk[1].InSyncList, c.disk[2].InSyncList, c.disk[3].InSyncList = nil, nil, nil }
 	c.check(t, false, []takeoverRow{
 		{"lacks a committed batch", lacks6, func() { c.committed(6, 1, 2) }},
 		{"has another batch", lacks6, func() { c.committed(6, 1, 2, 3); c.disk[3].Records[0].BID++; c.inPlace(1, 2) }},
@@ -207,13 +222,23 @@ func TestWhichDisksATakeoverDistrusts(t *testing.T) {
 		{"has not started yet", keepsAll, func() { c.list(1, 0, 3) }},
 		{"has lost its Start", wipes3, func() { c.list(2, 1, 1, 2, 3); c.list(1, 0, 3) }},
 		{"was added since", keepsAll, func() { c.list(2, 1, 1, 2); c.list(1, 0, 3); c.v.Member(3).Since = 0 }},
-		{"missed a forgotten epoch", wipes3, func() { noLists(); c.disk[1].Start, c.disk[2].Start = 9, 9 }},
+		{"missed a forgotten epoch", wipes3, c.forgottenEpoch},
+		{"whose list is lost", wipes3, func() { c.disk[1].Start, c.disk[2].Start = 9, 9 }},
 		{"a forgotten epoch", "distrust Raft", func() { c.list(9, 0, 1, 2, 3) }},
 		{"only a stale disk knows it", leavesOut3, func() { c.list(9, 0, 3); c.stale(3, 5) }},
 		{"a forgotten removal", "distrust Raft", func() { c.list(2, 0, 1, 2) }},
 		{"the same when forced", keepsAll, func() { c.list(2, 0, 1, 2); c.v.Forced = true }},
+		{"a known removal", leavesOut3, func() { c.list(2, 0, 1, 2); c.stale(3, 5) }},
 		{"an older epoch's list", keepsAll, func() { c.list(2, 0, 1, 2); c.v.LastActive = 3 }},
 	})
+}
+
+// forgottenEpoch lets disks 1 and 2 start an epoch that Raft does not know, without in-sync lists.
+func (c *takeoverCase) forgottenEpoch() {
+	c.disk[1].Start, c.disk[2].Start = 9, 9
+	for _, report := range c.disk {
+		report.InSyncList = nil
+	}
 }
 
 func (c *takeoverCase) inPlace(disks ...raid.DiskID) {
@@ -245,7 +270,8 @@ func TestWhichDisksARecoveredVolumeTrusts(t *testing.T) {
 		{"that is damaged", "wait", func() { c.mirror(); c.disk[3].Damaged = true }},
 		{"that was dropped", wipes3, func() { c.mirror(); without3(); c.silence(3) }},
 		{"but a newer list is lost", "wait", func() { c.mirror(); without3(); c.silence(3); c.disk[1].Start = 9 }},
-		{"no list at all", leavesOut3, func() { c.stale(3, 4); c.disk[1].Start, c.disk[2].Start = 9, 9 }},
+		{"a missed epoch without lists", wipes3, c.forgottenEpoch},
+		{"no usable list", leavesOut3, func() { c.stale(3, 4); c.disk[1].Start, c.disk[2].Start = 9, 9 }},
 		{"data that has migrated", "wait", func() { c.list(9, 0, 1, 2, 3); c.disk[1].InSyncList.Places = migrated }},
 		{"as Raft knows", keepsAll, func() { c.disk[1].InSyncList.Places = migrated }},
 		{"only a dropped disk is left", "wait", c.onlyOldData},
@@ -312,5 +338,16 @@ func TestATakeoverReliesOnlyOnTheBatchesThatItKeeps(t *testing.T) {
 	}
 	if epochs := begun(c.reports, command.F); !slices.Equal(epochs, []raid.Epoch{2}) {
 		t.Errorf("it claims all writes of the epochs %v", epochs)
+	}
+}
+
+func TestAReportOfAReplacedDiskIsIgnored(t *testing.T) {
+	for id, counts := range map[uint64]bool{0: true, 7: false, 8: true} { // 0: the reply names no request
+		var f fencing
+		f.restart(7)
+		f.take(&raid.DiskReply{Kind: raid.RepReport, Report: &raid.Report{}, Disk: 1, ID: id})
+		if f.lacks(1) == counts {
+			t.Errorf("the reply to request %d counts: %v", id, !counts)
+		}
 	}
 }

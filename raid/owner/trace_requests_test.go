@@ -78,3 +78,24 @@ func TestAnOwnerServesOnlyTheHistoryThatItChose(t *testing.T) {
 		}
 	}
 }
+
+func TestATakeoverAnswersTheWritesThatItKeeps(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	w.mute = func(*DiskReply) bool { return true }
+	w.begin(0, 2)
+	tr.run()
+	w = w.restart()
+	if n := len(w.forward); n == 0 || w.forward[n-1].Req.AgeUs != 2 {
+		t.Errorf("it answers %+v", w.forward)
+	}
+}
+
+func TestATakeoverRecordsWhatAnAbsentDiskMustHave(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	w.kill()
+	tr.lose(diskC)
+	tr.serve()
+	if got := tr.v.Member(diskC).Watermark; got.Seq != 1 {
+		t.Errorf("the watermark is %+v", got)
+	}
+}
