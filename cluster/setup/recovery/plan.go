@@ -165,7 +165,15 @@ func planRecovery(machines []*remains, keepHistory bool) (*Plan, error) {
 	}
 	p.inheritLosses()
 	p.noteNVMeHosts()
+	p.noteJoinSecret()
 	return p, nil
+}
+
+func (p *Plan) noteJoinSecret() {
+	if p.state.Credentials.JoinSecret().UntilMs != 0 {
+		p.Notes = append(p.Notes, "the recovery revokes the join secret. To set it again afterwards: "+
+			"clade node invite --secret-file FILE")
+	}
 }
 
 // noteNVMeHosts warns that a recovery ends all NVMe subsystems, although the attachments remain.

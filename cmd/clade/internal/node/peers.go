@@ -24,8 +24,8 @@ func (f *nodeFlags) joinPeers(cmd *cobra.Command, cluster *clusterFlags) error {
 		return err
 	}
 	if f.advertise == "" {
-		datadir.RestoreNames(f.dir)
 		err := f.retry(cmd, func(ctx context.Context) (err error) {
+			datadir.RestoreNames(f.dir) // the directory may be mounted late
 			f.advertise, err = setup.OwnPeer(ctx, f.joins.peers)
 			return err
 		})
