@@ -256,7 +256,7 @@ func TestRestoredMajorityStopsWhenItMeetsTheCurrentNode(t *testing.T) {
 			d.awaitAlarm(AlarmHistories, "n2, n3 went back")
 			d.readsNothing()
 			d.do(FaultPowerLoss, AllNodes)
-			_, err := d.l.Recover(within(t, ample), kept, "--keep-history")
+			_, err := d.l.Recover(within(t, ample), kept, "--keep-history", "--accept-loss", "e7.1")
 			must(t, err)
 			d.endsWith(want)
 		})

@@ -80,7 +80,7 @@ func (w *world) drawRestorePlan() restorePlan {
 		order:     some(all),
 		gapNs:     pick(r, 0, 100*ms, 3*second, 3*second, 6*second),
 		outage:    pick(r, keepRunning, cutOff, powerFails, powerFails, siteOff),
-		faults:    r.chance(0.5),
+		faults:    r.chance(0.5) || w.shape.features.has(featMove|featSpare),
 		partial:   r.chance(0.4),
 		staggered: r.chance(0.3),
 		aged:      r.chance(0.4),
@@ -265,13 +265,13 @@ func (r *restorer) beginOutage() {
 // switchSite has the operator switch all volumes off or on, unless they already are.
 func (r *restorer) switchSite(off bool) {
 	for _, l := range r.ledgers {
-		if s := r.w.newestState(); s == nil || s.Volume(l.vol) == nil || s.Volume(l.vol).Resting() == off ||
-			len(r.w.operator.tasks) > len(r.ledgers) {
+		done := func(s *membership.State) bool { return s.Volume(l.vol) == nil || s.Volume(l.vol).Resting() == off }
+		if s := r.w.newestState(); s == nil || done(s) || len(r.w.operator.tasks) > len(r.ledgers) {
 			continue
 		}
 		r.w.operator.want(&task{
 			what: fmt.Sprintf("volume %d rests: %t", l.vol, off),
-			done: func(s *membership.State) bool { return s.Volume(l.vol) == nil || s.Volume(l.vol).Resting() == off },
+			done: done,
 			next: func(s *membership.State) wire.AdminRequest {
 				epoch := s.Volume(l.vol).Data.Epoch
 				return proposal("handoff", &membership.Handoff{Vol: l.vol, Epoch: epoch, Rest: off})
@@ -312,6 +312,12 @@ func (r *restorer) fork() {
 		l.fork.metNs = w.sched.nowNs + meetNs
 	}
 	w.sleep(meetNs)
+	if r.faults && r.rnd.chance(0.4) { // the nodes must remember what they have found
+		for _, h := range w.hosts {
+			h.powerLoss(r.rnd.between(1, 3000) * ms)
+		}
+		w.sleep(3 * second)
+	}
 }
 
 // evidence finds the writes that some disk or Raft log still knows to be committed.

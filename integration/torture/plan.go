@@ -63,11 +63,11 @@ var traits = []trait{
 	{CapDisks, 4, false, false}, {SlowLog, 2, false, false}, {SlowCluster, 2, true, false},
 }
 
-// Kinds lists the kinds that every run may draw.
+// Kinds lists all kinds.
 func Kinds() []Kind {
 	var out []Kind
-	for i := range traits {
-		out = append(out, traits[i].kind)
+	for _, t := range slices.Concat(traits, restoreTraits) {
+		out = append(out, t.kind)
 	}
 	return out
 }

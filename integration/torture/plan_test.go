@@ -16,7 +16,7 @@ func everything() lab.Spec {
 // comes up.
 func TestPlanKeepsToItsBudget(t *testing.T) {
 	for m := 1; m <= 2; m++ {
-		p := newPlan(5, everything(), m)
+		p := newPlan(5, everything(), m, restoreTraits...)
 		seen := map[Kind]int{}
 		overlaps := 0
 		for range 5000 {
