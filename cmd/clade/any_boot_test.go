@@ -94,6 +94,23 @@ func TestRenamedDevicesAreFoundAndNotFormatted(t *testing.T) {
 	s.until("a listed disk was added", s.boot("n1", listSdb).out.String)
 }
 
+func TestALateMountEndsTheWaitForAMember(t *testing.T) {
+	t.Parallel()
+	s := newBootingSite(t, 1)
+	node := s.boot("n1", listSdb)
+	s.await("n1", "status", "HEALTHY")
+	node.stop(t)
+	s.check(os.Rename(s.work+"/n1", s.work+"/volume"))
+	mount := func(dir string) { // atomically, like a real mount
+		s.check(os.Symlink(dir, s.work+"/link"))
+		s.check(os.Rename(s.work+"/link", s.work+"/n1"))
+	}
+	mount(t.TempDir())
+	s.until("no peer is a member", s.boot("n1", listSdb).out.String)
+	mount("volume")
+	s.await("n1", "status", "HEALTHY")
+}
+
 func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 	t.Parallel()
 	s := newBootingSite(t, 3)

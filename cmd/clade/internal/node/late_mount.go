@@ -32,9 +32,15 @@ func (f *nodeFlags) awaitMount(cmd *cobra.Command) error {
 	return ctl.LocalError(f.retry(cmd, func(context.Context) error { return setup.CheckMounted(f.dir) }))
 }
 
+// directoryReturned reports whether a join should end because the data directory now holds a node.
+func (f *nodeFlags) directoryReturned() bool {
+	prepared, _ := setup.IsPrepared(f.dir) // the join reports an unreadable directory
+	return prepared && f.rejoins() && (f.serve || f.script.ifNotExists)
+}
+
 // unlessMounted returns the error of a join, unless the node's directory has appeared meanwhile.
 func (f *nodeFlags) unlessMounted(err error) error {
-	if prepared, _ := setup.IsPrepared(f.dir); prepared && f.rejoins() && (f.serve || f.script.ifNotExists) {
+	if f.directoryReturned() && !f.joins.interrupted {
 		return errStartOver
 	}
 	return err

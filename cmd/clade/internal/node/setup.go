@@ -67,6 +67,8 @@ type joinTarget struct {
 	replaceID uint64
 	noCreate  bool
 	inherited []netip.AddrPort // the NVMe/TCP addresses of the replaced node
+
+	interrupted bool // a signal has ended the wait for the cluster
 }
 
 // scriptFlags let init and join run unattended, repeatedly, and in any order.
@@ -414,6 +416,9 @@ func (f *nodeFlags) join(cmd *cobra.Command, cfg config.Config) (out *setup.Prep
 	applicant := setup.Applicant{Dir: opt.Dir, Config: cfg, Secret: opt.Secret}
 	defer applicant.Close()
 	err := f.retry(cmd, func(ctx context.Context) (err error) {
+		if f.directoryReturned() {
+			return errStartOver
+		}
 		if opt.Replace && !opt.DryRun {
 			if err := applicant.Listen(); err != nil {
 				return err
@@ -449,6 +454,7 @@ func (f *nodeFlags) retry(cmd *cobra.Command, request func(context.Context) erro
 	// As process 1 of a container a signal without a handler would not end it.
 	ctx, stop := signal.NotifyContext(cmd.Context(), syscall.SIGTERM, syscall.SIGINT)
 	defer stop()
+	defer func() { f.joins.interrupted = ctx.Err() != nil }()
 	waiting, cancel := f.script.wait.Limit(ctx, cmd) // the timeout does not abort a join that has begun
 	defer cancel()
 	said := map[string]bool{}
