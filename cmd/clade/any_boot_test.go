@@ -71,6 +71,7 @@ func TestRenamedDevicesAreFoundAndNotFormatted(t *testing.T) {
 	s.await("n1", "volume create db --size 8MiB --layout 1+0", "1+0")
 	node.stop(t)
 
+	s.check(os.Remove(s.work + "/n1/disks-listed.json")) // as after an upgrade or a reinstall
 	s.nameDevices("scratch", "own")
 	for range 2 {
 		node = s.boot("n1", listSdb+"--no-create")
@@ -78,17 +79,18 @@ func TestRenamedDevicesAreFoundAndNotFormatted(t *testing.T) {
 		s.expect("n1", "status --wait", "HEALTHY")
 		node.stop(t)
 	}
-	s.nameDevices("own", "scratch")
-	node = s.boot("n1", listSdb)
-	s.await("n1", "disk list", "sdb")
-	s.expect("n1", "status --wait", "HEALTHY")
-	node.stop(t)
 
 	s.nameDevices("scratch", "nothing") // the node's drive is absent, and the next one moves up
 	node = s.boot("n1", listSdb)
 	s.until("fewer drives than before", node.out.String)
 	node.stop(t)
 	s.expectBlank("scratch")
+
+	s.nameDevices("own", "scratch")
+	node = s.boot("n1", listSdb)
+	s.await("n1", "disk list", "sdb")
+	s.expect("n1", "status --wait", "HEALTHY")
+	node.stop(t)
 
 	s.nameDevices("new", "scratch")
 	s.until("a listed disk was added", s.boot("n1", listSdb).out.String)

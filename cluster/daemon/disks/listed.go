@@ -178,11 +178,17 @@ func (l *listing) update(serials []string) {
 		}
 	}
 	l.Disks = disks
-	if complete {
+	missing := func(path string) bool {
+		d := l.meant(path)
+		return d != nil && d.missing
+	}
+	if !slices.ContainsFunc(l.paths, missing) { // renamed drives can still be counted
 		l.Alike = map[string]int{}
 		for _, path := range l.paths {
 			l.Alike[path] = drives.This.CountAlike(path)
 		}
+	}
+	if complete {
 		l.Unlisted = slices.DeleteFunc(serials, func(serial string) bool {
 			return slices.ContainsFunc(l.paths, func(path string) bool { return drives.This.SerialOf(path) == serial })
 		})
