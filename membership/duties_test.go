@@ -3,7 +3,6 @@ package membership
 import "testing"
 
 func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
-	newClusterAt(t, int(CapDuties)-1, 3, 1).rejects(&NodeDuties{Node: 3}, ErrFeature)
 	m := newClusterAt(t, int(CapDuties), 3, 1)
 	name := m.s.Node(3).Name
 	node := func() *Node { return m.s.NodeNamed(name) }
@@ -22,6 +21,7 @@ func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
 		join := NodeJoin{Name: name, Public: PublicKey{key}, Node: infoAt(3, int(CapDuties))}
 		m.must(1, &NodeReplace{Old: NodeTerm{node().ID, node().Term}, Join: join})
 	}
+	m.must(1, &NodeDuties{Node: 99, Duties: AllDuties}) // a removed node
 	record(AllDuties, 0, 0)
 	record(DutyAlerts|DutyMetrics, 0, 0)
 	replace(8)
@@ -33,5 +33,14 @@ func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
 	f := &Recovery{Cluster: UUID{0xEE}, Nodes: []RecoveryNode{{Name: name, Info: infoAt(3, int(CapDuties))}}}
 	if lost := mustRecover(t, m.s, f).Nodes[0].LostDuties; lost != DutyAlerts {
 		t.Errorf("a recovered node may have lost %v", lost.Keys())
+	}
+}
+
+// An earlier release would stop at the unknown command.
+func TestADutyIsNotRecordedBeforeTheUpgradeIsFinished(t *testing.T) {
+	m := newClusterAt(t, int(CapDuties)-1, 3, 1)
+	c := &NodeDuties{Node: 3, Term: m.s.Node(3).Term, Duties: DutyAlerts}
+	if m.rejects(c, ErrFeature); c.Due(m.s) {
+		t.Error("the command would be proposed")
 	}
 }
