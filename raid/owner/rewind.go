@@ -64,6 +64,7 @@ func rewindChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet)
 			why = fmt.Sprintf("disk %d %s", r.disk, flaw)
 			continue
 		}
+		r.restored = false // a rewind may go below the floor
 		intact = append(intact, r)
 	}
 	if !v.EveryExtentKeeps(reporters(intact)) {
