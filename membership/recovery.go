@@ -275,6 +275,8 @@ func (s *State) Fates(f *Recovery) []Fate {
 func (s *State) fate(v *Volume, f *Recovery) Fate {
 	found, whole := f.observed(s, v.ID())
 	d := v.Data
+	damaged, outdated := f.restoredDisks(s, d, found)
+	whole = whole.Minus(damaged)
 	may := d.Disks()
 	in := d.InSync()
 	if found.InSyncList != nil {
@@ -292,8 +294,9 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	case found.InSyncList != nil && found.InSyncList.Epoch > d.LastActive && found.InSyncList.Places.Extents > 0 &&
 		found.InSyncList.Places.Moved != d.Moved:
 		out.Loss = LossMoved // whichever disks were found: a newer state is missing
-	case !d.EveryExtentKeeps(in.And(whole)):
+	case !d.EveryExtentKeeps(in.And(whole).Minus(outdated)):
 		out.Loss = LossData
+		out.Found, out.Missing = whole.Minus(outdated), out.Missing.Union(outdated)
 	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !rule.Off("RECOVER_ALONE"):
 		out.Loss = LossNewer
 	case d.Forked() || s.Floor(d.ID).AboveList(found.InSyncList):
@@ -312,6 +315,26 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 		out.Loss = LossGrowth
 	}
 	return out
+}
+
+// restoredDisks returns the disks that the first takeover will recognize as images: by a fence of
+// an earlier epoch, which makes them damaged (B: C26), or by an outdated in-sync list.
+func (f *Recovery) restoredDisks(s *State, v *raid.Volume, found raid.Found) (damaged, outdated raid.DiskSet) {
+	v = v.Refound(found)
+	for _, disk := range f.Disks {
+		row := s.DiskUUID(disk.UUID)
+		i := slices.IndexFunc(disk.Volumes, func(x FoundVolume) bool { return x.ID == v.ID })
+		if i < 0 || row == nil || v.Member(row.ID) == nil {
+			continue
+		}
+		switch x := &disk.Volumes[i]; {
+		case x.Fence > 0 && x.Fence < v.Member(row.ID).Since:
+			damaged = damaged.With(row.ID)
+		case x.InSyncList.Outdated(row.ID, found.InSyncList):
+			outdated = outdated.With(row.ID)
+		}
+	}
+	return damaged, outdated
 }
 
 // mayBeInSync returns the disks that may hold every acknowledged write: those in the newest on-disk
