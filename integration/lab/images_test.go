@@ -199,7 +199,7 @@ func TestRestoredMirrorWaitsForTheCurrentDisk(t *testing.T) {
 }
 
 // Until an upgrade is finished, Raft has no floors, so the image is served. The newer disk must
-// survive that. Afterwards, a machine that returns to its image from before the upgrade just rejoins.
+// survive that. Afterwards, a machine that returns to its image from before the upgrade rejoins.
 func TestRestoredMachineDuringAnUpgrade(t *testing.T) {
 	slowRestoreTest(t)
 	previous, err := upgrade.Program("69d3ef89")

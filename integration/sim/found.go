@@ -35,7 +35,8 @@ func (w *world) found() {
 	}
 	w.peers.start()
 	w.operate("cluster_init", &membership.ClusterInit{Cluster: clusterID, Name: "sim", Shelf: simShelf, SectorCount: w.sectorCount(),
-		Feature: w.level, NodeName: "n1", NodeKey: nodeKey(0), Witness: w.isWitness(0), Node: w.nodeInfo(0)})
+		Feature: w.operator.level, NodeName: "n1",
+		NodeKey: nodeKey(0), Witness: w.isWitness(0), Node: w.nodeInfo(0)})
 	if rack := w.shape.topology.rackOf(0); rack != "" {
 		w.operate("set_rack", &membership.SetRack{Node: first.id(), Rack: rack})
 	}

@@ -121,6 +121,7 @@ type history struct {
 	strict   bool               // reads are right whatever the clocks do, so an answer may come out late
 	// rolledBack says that a group or a machine was rolled back. The load then judges the reads.
 	rolledBack bool
+	forked     bool // a restore may have begun a second history
 
 	n        uint64
 	answered uint64

@@ -117,7 +117,7 @@ func (c *invariants) noticed(s *shadow) {
 
 // afterDisk checks all volumes of a disk that has done some work.
 func (c *invariants) afterDisk(d *driver) {
-	if d.disk.Failed() != nil || d.failed || !d.p.judged() { // what a process still does with a disk that it has opened anew since counts for nothing
+	if d.disk.Failed() != nil || d.failed || !d.p.judged() { // a failed driver may have a successor
 		return
 	}
 	c.views = d.disk.Inspect(c.views[:0])

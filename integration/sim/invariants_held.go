@@ -172,7 +172,7 @@ func (c *invariants) follow(s *membership.State) {
 // stale.
 func (c *invariants) everything() {
 	for _, v := range c.latest {
-		if c.w.operator.doomed[v.ID()] || c.w.forked {
+		if c.w.operator.doomed[v.ID()] || c.w.history.forked {
 			continue
 		}
 		for i := range v.Data.Members {

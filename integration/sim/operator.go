@@ -25,6 +25,7 @@ type operator struct {
 	cloner   *cloner  // nil: the run has no clones
 	grouper  *grouper // nil: the run has no group
 
+	level      int // the feature level at which the cluster is created
 	intervened bool
 	paused     bool // nobody changes snapshots, clones or sets, and hosts keep overwriting the same blocks
 }

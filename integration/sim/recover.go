@@ -36,7 +36,6 @@ type backup struct {
 // recoveries is the safety phase of a run that recovers.
 func (w *world) recoveries() {
 	r := &recovery{w: w, rnd: newRandom(w.shape.seed, "recover")}
-	w.recovery = r
 	r.backUp()
 	w.runUntil(w.sched.nowNs+r.rnd.between(100, 1500)*ms, nil)
 	for again := true; again; again = r.founded < 4 && r.rnd.chance(0.35) {
@@ -280,7 +279,7 @@ func (r *recovery) recover(there []*host) bool {
 func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State, snap *raftpb.Snapshot) bool {
 	w := r.w
 	cut := -1
-	if r.rnd.chance(0.3) && !w.forked { // the second attempt would not choose a history
+	if r.rnd.chance(0.3) && !w.history.forked { // the second attempt would not choose a history
 		cut = r.rnd.IntN(2 * len(there))
 	}
 	step := 0

@@ -61,6 +61,7 @@ type restorePlan struct {
 
 	faults    bool // before the outage; they begin epochs, which make an old disk easy to recognize
 	partial   bool // an image may lack the system disk, or data disks
+	midWrite  bool // the disks do not know yet that the images' last write has committed
 	staggered bool // the images are from different moments
 	aged      bool // they lack a write that is recordedNs old
 	healed    bool // the cluster is healthy before the outage
@@ -85,6 +86,7 @@ func (w *world) drawRestorePlan() restorePlan {
 		staggered: r.chance(0.3),
 		aged:      r.chance(0.4),
 		healed:    r.chance(0.6),
+		midWrite:  r.chance(0.4),
 	}
 	if len(p.restored) == 1 {
 		p.restored, p.staggered = p.restored[0].machine(), false
@@ -111,6 +113,7 @@ type restorer struct {
 
 	w        *world
 	rnd      random
+	recovery *recovery
 	ledgers  []*ledger
 	images   []*machineImage
 	failedNs int64              // when the outage began
@@ -121,6 +124,7 @@ type restorer struct {
 
 func (w *world) playRestore(plan restorePlan) {
 	r := &restorer{restorePlan: plan, w: w, rnd: newRandom(w.shape.seed, "restore")}
+	r.recovery = &recovery{w: w, rnd: r.rnd}
 	for _, v := range w.shape.volumes {
 		r.ledgers = append(r.ledgers, w.startLedger(v))
 	}
@@ -157,6 +161,11 @@ func (w *world) playRestore(plan restorePlan) {
 
 func (r *restorer) takeImages() {
 	r.w.sleep(r.rnd.between(1, 1000) * ms)
+	if r.midWrite {
+		r.w.inject.calm = true
+		r.ledgers[0].awaitWrite()
+		r.w.inject.calm = false
+	}
 	for i, h := range r.restored {
 		if i > 0 && r.staggered && r.rnd.chance(0.6) {
 			r.w.inject.calm = true
@@ -302,7 +311,7 @@ func (r *restorer) startMachines() {
 func (r *restorer) fork() {
 	w := r.w
 	w.history.judge()
-	w.history.rolledBack, w.forked = true, true
+	w.history.rolledBack, w.history.forked = true, true
 	for _, l := range r.ledgers {
 		l.fork = r.evidence(l.vol)
 		w.note("volume %d: %+v", l.vol, *l.fork)
@@ -379,4 +388,4 @@ func (r *restorer) reinstall(h *host) {
 }
 
 // judged reports whether the checks that assume a single history apply to a process.
-func (p *process) judged() bool { return p.current() && !p.w.forked }
+func (p *process) judged() bool { return p.current() && !p.w.history.forked }

@@ -21,7 +21,7 @@ type ledger struct {
 	paused   bool
 	lastNs   int64 // when the newest request began that has succeeded
 
-	intact bool        // the restore has left enough in-sync disks untouched
+	intact bool        // enough in-sync disks were not restored, or a preview has said so
 	fork   *ledgerFork // nil: every acknowledged write must survive
 }
 
@@ -31,7 +31,7 @@ type ledgerFork struct {
 	restoredNs int64
 	metNs      int64 // from then on, the nodes can reach all evidence
 
-	// The evidence: some disk knows this commit point, and some Raft log the writes up to that time.
+	// The evidence: a disk knows this commit point, and a Raft log the writes up to that time.
 	commit     raid.Seq
 	recordedNs int64
 

@@ -104,11 +104,11 @@ func (r *restorer) decide(what string) {
 	}
 }
 
-// giveUp accepts that a volume has to come from a backup, unless one moment of it is left.
+// giveUp accepts that a volume has to come from a backup, unless it is known to be intact.
 func (r *restorer) giveUp(l *ledger, why string) bool {
 	r.decide("volume needs its backup")
 	if l.intact {
-		r.fail(fmt.Sprintf("enough disks of volume %d were not restored, but %s", l.vol, why))
+		r.fail(fmt.Sprintf("volume %d must have a complete copy, but %s", l.vol, why))
 	}
 	return false
 }
@@ -166,10 +166,9 @@ func (r *restorer) recoverCluster() (possible bool) {
 	for _, h := range w.hosts {
 		h.halt(true)
 	}
-	w.recovery = cmp.Or(w.recovery, &recovery{w: w, rnd: r.rnd})
 	for _, first := range r.rnd.Perm(len(w.hosts)) {
 		machines := slices.Concat(w.hosts[first:], w.hosts[:first])
-		f, sources := w.recovery.survey(machines)
+		f, sources := r.recovery.survey(machines)
 		chosen, err := r.chooseHistory(sources, f)
 		if errors.Is(err, membership.ErrNoSide) {
 			continue
@@ -185,13 +184,14 @@ func (r *restorer) recoverCluster() (possible bool) {
 			if x.Loss == membership.LossNewer && !r.ledgers[i].intact {
 				r.ledgers[i].discardOriginal()
 			}
+			r.ledgers[i].intact = true
 		}
 		s, snap, err := chosen.Recover(f)
 		if err != nil {
 			w.fail("recovery: %v", err)
 		}
-		w.recovery.founded++
-		w.recovery.settle(machines, f.Cluster, s, snap)
+		r.recovery.founded++
+		r.recovery.settle(machines, f.Cluster, s, snap)
 		w.heal()
 		return true
 	}

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"strings"
 	"testing"
 )
@@ -15,7 +16,8 @@ func restoreStory(t *testing.T, seed uint64, k, m int, plan func(hosts []*host) 
 	}
 	script := func(w *world) {
 		p := plan(w.hosts)
-		p.order, p.gapNs, p.healed = []*host{w.hosts[1], w.hosts[2], w.hosts[0]}, 5*second, true
+		p.order, p.healed = []*host{w.hosts[1], w.hosts[2], w.hosts[0]}, true
+		p.gapNs = cmp.Or(p.gapNs, 5*second)
 		w.playRestore(p)
 	}
 	return runSeed(t, seed, options{tweak: tweak, script: script})
@@ -57,6 +59,13 @@ func TestReplacedNodesReturnFromImages(t *testing.T) {
 	expectRestores(t, []uint64{1}, 1, 2, func(hosts []*host) restorePlan {
 		return restorePlan{restored: hosts[1:], reinstalled: hosts, outage: cutOff}
 	}, "cluster recovered")
+}
+
+// The images are taken under load, so they end with a write that may be uncommitted.
+func TestImagesOfMostDisksAreAccepted(t *testing.T) {
+	expectRestores(t, []uint64{1}, 2, 1, func(hosts []*host) restorePlan {
+		return restorePlan{restored: hosts[1:], outage: powerFails, gapNs: ms, aged: true, midWrite: true}
+	}, "old data accepted")
 }
 
 func TestTheLedgerNoticesALostWrite(t *testing.T) {

@@ -37,9 +37,6 @@ type world struct {
 	called   map[raid.DiskID]*hostDisk // which has a number: the last one that was opened with it
 	script   func(*world)              // instead of random faults
 	cluster  membership.UUID           // as it was founded last
-	level    int                       // the feature level at which it is created
-	recovery *recovery
-	forked   bool // a restore may have begun a second history
 
 	sparseChecks bool // check only steps with events: a check visits every volume
 
@@ -145,7 +142,6 @@ func newWorld(seed uint64, o options) *world {
 	w := &world{shape: newShape(seed, o), rnd: newRandom(seed, "world")}
 	w.tl = newTimeline(20000, w.shape.nodes)
 	w.tl.echo, w.script = o.echo, o.script
-	w.level = cmp.Or(o.level, membership.MaxFeatureLevel)
 	w.history = newHistory(len(w.shape.volumes), w.fail)
 	w.checks = newInvariants(w)
 	for p := range w.shape.paths {
@@ -167,6 +163,7 @@ func newWorld(seed uint64, o options) *world {
 	}
 	w.inject = &injector{w: w, rnd: newRandom(seed, "faults")}
 	w.operator = newOperator(w)
+	w.operator.level = cmp.Or(o.level, membership.MaxFeatureLevel)
 	return w
 }
 
