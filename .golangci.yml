@@ -26,7 +26,8 @@ linters:
             - {pkg: clade, desc: "aoe and raid are leaves"}
         pure:
           list-mode: lax
-          files: ["**/aoe/*.go", "**/raid/*.go", "**/raid/owner/*.go", "**/raid/backoff/*.go", "**/membership/*.go",
+          files: ["**/aoe/*.go", "**/raid/*.go", "**/raid/owner/*.go", "**/raid/backoff/*.go", "**/raid/health/*.go",
+            "**/membership/*.go",
             "**/membership/placement/*.go", "**/membership/consensus/*.go", "**/membership/plan/*.go", "**/cluster/core/**", "!$test"]
           deny:
             - {pkg: os, desc: "pure package: effects leave as values"}

@@ -100,27 +100,6 @@ func (d *Disk) copyBacklog() error {
 	return j.copyWhile(func() bool { return true })
 }
 
-// contention returns how many seek times a healthy hard disk may need for a group that begins now.
-func (d *Disk) contention(g *group) int64 {
-	if !d.vols.hardDisk {
-		return 1
-	}
-	seeks := 1 + device.TransferNs(g.bytes())/device.SeekNs + int64(d.reads.under)
-	if d.applier.job != nil {
-		seeks += hardDiskDepth
-	}
-	if d.saved.cp != nil {
-		seeks += hardDiskDepth
-	}
-	return seeks
-}
-
-// ServiceNs returns how much of the duration of a group was the device's latency, as opposed to
-// waiting behind other accesses to a hard disk. A busy disk must not be taken for a failing one.
-func (j *SyncJob) ServiceNs(tookNs int64) int64 {
-	return max(tookNs/max(j.contention, 1), min(tookNs, device.SeekNs))
-}
-
 // pagesWithinDepth returns how many of the sorted pages a hard disk writes in about hardDiskDepth
 // seek times.
 func pagesWithinDepth(pages []*page) int {

@@ -25,8 +25,7 @@ type SyncJob struct {
 	cp     *checkpoint     // the checkpoint under way when it began
 	covers checkpointPhase // and how far it was
 
-	contention int64 // see ServiceNs
-	beganNs    int64 // of a group
+	beganNs int64 // of a group
 
 	state jobState  // written by the holder of the disk, before another goroutine gets the job
 	once  sync.Once // runs the job: from Run, or from a flush that needed it earlier

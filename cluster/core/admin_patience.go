@@ -3,12 +3,8 @@ package core
 // A request fails after adminTimeoutNs. On a saturated cluster its repetition would fail in the
 // same way, so it continues while slow disks or logs make progress and its caller still waits.
 
-const (
-	// adminPatienceNs ends a request that is stuck while the cluster is saturated by other work.
-	adminPatienceNs = 120 * second
-	// slowLogNs is the duration of a log write at which a few commands exceed adminTimeoutNs.
-	slowLogNs = second / 4
-)
+// adminPatienceNs ends a request that is stuck while the cluster is saturated by other work.
+const adminPatienceNs = 120 * second
 
 // AdminImpatient clears AdminRequest.Patient of the request that the driver has given this ID.
 func (n *Node) AdminImpatient(id uint64) {
@@ -35,5 +31,5 @@ func (a *adminOpen) expired(n *Node) bool {
 
 // progressesSlowly reports whether disks or the Raft log are working through a queue.
 func progressesSlowly(n *Node) bool {
-	return n.front.Pace().Queueing(n.now) || n.lease.Log.SlowWriteEnded(slowLogNs, n.now-adminTimeoutNs/2)
+	return n.front.Scheduler().Queueing(n.now) || n.lease.Log.SlowWriteEnded(n.now-adminTimeoutNs/2)
 }

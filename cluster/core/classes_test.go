@@ -3,7 +3,6 @@ package core
 import (
 	"testing"
 
-	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/statetest"
@@ -42,21 +41,14 @@ func TestSpaceIsReclaimedInTheClassThatLacksIt(t *testing.T) {
 
 func TestADiskIsComparedWithItsClass(t *testing.T) {
 	s := ssdsAndHardDisks(t).State
-	s.Disks = s.Disks[:5] // most disks are SSDs
-	w := &report.View{State: s, Self: 1}
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		us := map[membership.DiskClass]uint32{membership.ClassSSD: 100, membership.ClassHDD: 60_000}[d.Class]
-		d.Node, w.Notes = 1, append(w.Notes, wire.DiskNote{Disk: d.ID, Pace: wire.Pace{NowUs: us, UsualUs: us}})
+	wantNs := map[membership.DiskClass]int64{membership.ClassSSD: ms, membership.ClassHDD: 60 * ms}
+	var known []raid.DiskHealth
+	for _, d := range s.Disks {
+		known = append(known, raid.DiskHealth{Disk: d.ID, DiskSpeed: raid.DiskSpeed{WriteNs: wantNs[d.Class]}})
 	}
-	isSlow := func(us uint32) (slow bool) {
-		var p diskPace
-		for range paceLearns + paceSlow {
-			slow = p.step(us, otherPaces(w, 4))
+	for _, d := range s.Disks {
+		if got, _ := referenceFor(s, &d, known); got.WriteNs != wantNs[d.Class] {
+			t.Errorf("disk %d is compared with %+v", d.ID, got)
 		}
-		return slow
-	}
-	if isSlow(60_000) || !isSlow(900_000) {
-		t.Errorf("a busy hard disk is slow: %t; a failing one: %t", isSlow(60_000), isSlow(900_000))
 	}
 }

@@ -1,21 +1,23 @@
 package core
 
 import (
+	"maps"
 	"slices"
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/health"
 	"clade/raid/rule"
 )
 
-// DiskNotes takes the notes on the local disks, except their pace. It proposes to record the
-// hardware that they name.
+// DiskNotes takes the notes on the local disks, and adds their speed and LeftOut to them. It proposes
+// to record the hardware that they name.
 func (n *Node) DiskNotes(notes []wire.DiskNote) {
 	for i := range notes {
-		if old := report.NoteOn(n.disks.notes, notes[i].Disk); old != nil {
-			notes[i].Pace, notes[i].OthersUs, notes[i].LeftOut = old.Pace, old.OthersUs, old.LeftOut
+		if j := n.disks.judges[notes[i].Disk]; j != nil {
+			j.describe(n, &notes[i])
 		}
 		s := n.group.State()
 		hardware := notes[i].Hardware
@@ -27,60 +29,95 @@ func (n *Node) DiskNotes(notes []wire.DiskNote) {
 	n.disks.notes = notes
 }
 
-// DiskPace takes how long a durable write to each local disk takes now, in µs; 0: too few writes to
-// tell. It returns the disks that are so slow that volumes should not use them, if the rest can
-// still lose another disk. It is called every few seconds.
-func (n *Node) DiskPace(nowNs int64, us map[raid.DiskID]uint32) (leaveOut raid.DiskSet) {
-	n.tick(nowNs)
-	if n.disks.paces == nil {
-		n.disks.paces = map[raid.DiskID]*diskPace{}
-	}
-	n.disks.notes = slices.Clone(n.disks.notes) // heartbeats that are being sent still use the old slice
-	w := n.viewOfNodes(nowNs)
-	w.Notes = n.disks.notes
-	for i := range n.disks.notes {
-		x := &n.disks.notes[i]
-		now, ok := us[x.Disk]
-		if !ok {
-			delete(n.disks.paces, x.Disk) // the disk is not in use; another one may take its number
-			x.Pace, x.OthersUs, x.LeftOut = wire.Pace{}, 0, false
-			continue
-		}
-		p := n.disks.paces[x.Disk]
-		if p == nil {
-			p = &diskPace{}
-			n.disks.paces[x.Disk] = p
-		}
-		others := otherPaces(w, x.Disk)
-		slow := p.step(now, others)
-		p.dispensable++
-		if (p.bad == 0 && !slow) || !dispensable(w, x.Disk) {
-			p.dispensable = 0
-		}
-		_, theirs := medianPace(others)
-		x.Pace, x.OthersUs, x.LeftOut = p.Pace, 0, slow && p.dispensable >= paceSlow
-		if slow {
-			x.OthersUs = max(uint32(theirs), 1)
-		}
-		if x.LeftOut {
-			leaveOut = leaveOut.With(x.Disk)
-		}
-	}
-	return leaveOut
+// diskJudge follows the health of a local disk.
+type diskJudge struct {
+	health.Judge
+	neededNs int64 // when the disk was last working, or needed by a volume
 }
 
-// otherPaces returns the known paces of the other disks of a disk's class. A hard disk is not slow
-// because SSDs are faster (P8).
-func otherPaces(w *report.View, except raid.DiskID) (out []wire.Pace) {
-	own := w.State.Disk(except)
-	for i := range w.State.Disks {
-		if d := &w.State.Disks[i]; d.ID != except && (own == nil || d.Class == own.Class || rule.Off("P8")) {
-			if x := w.Note(d); x != nil {
-				out = append(out, x.Pace)
-			}
+// unneededNs is how long no volume must have needed a slow disk before its node withdraws it.
+const unneededNs = 25 * second
+
+// describe fills in a disk's speed. A persistently slow disk that no volume needs is withdrawn, so
+// that new volumes avoid it, and so do owners of older releases.
+func (j *diskJudge) describe(n *Node, note *wire.DiskNote) {
+	micros := func(ns int64) uint32 { return uint32(min((ns+999)/1000, 1<<31)) }
+	note.NowUs = micros(j.AverageNs)
+	if j.Verdict == raid.DiskHung { // the average lacks the write in flight
+		note.NowUs = micros(j.WriteNs)
+	}
+	note.UsualUs = micros(j.BestNs)
+	if !j.Probation || !dispensable(n.viewOfNodes(n.now), note.Disk) {
+		j.neededNs = n.now
+	}
+	if j.Persistent {
+		note.OthersUs = micros(j.PeersNs)
+		note.LeftOut = n.now-j.neededNs >= unneededNs
+	}
+}
+
+// JudgeDisks takes a sample of each local disk that is in use, several times a second. It returns
+// the disks that should make an empty journal write, to show their speed.
+func (n *Node) JudgeDisks(nowNs int64, samples map[raid.DiskID]health.Sample) (probe raid.DiskSet) {
+	state, previous := n.group.State(), n.disks.judges
+	known := n.knownVerdicts(nowNs)
+	references := map[membership.DiskClass]raid.DiskSpeed{}
+	n.disks.judges = map[raid.DiskID]*diskJudge{}
+	n.disks.verdicts = nil // heartbeats that are being sent still use the old slice
+	for _, id := range slices.Sorted(maps.Keys(samples)) {
+		d, j := state.Disk(id), previous[id]
+		if d == nil {
+			continue
+		}
+		if j == nil {
+			j = &diskJudge{}
+			j.Disk = id
+		}
+		n.disks.judges[id] = j
+		peers, shared := references[d.Class]
+		if !shared {
+			peers, shared = referenceFor(state, d, known)
+		}
+		if shared {
+			references[d.Class] = peers
+		}
+		if j.Step(nowNs, samples[id], peers) {
+			probe = append(probe, id)
+		}
+		n.disks.verdicts = append(n.disks.verdicts, j.DiskHealth)
+	}
+	return probe
+}
+
+// knownVerdicts returns the verdicts in the recent heartbeats of all nodes.
+func (n *Node) knownVerdicts(nowNs int64) (known []raid.DiskHealth) {
+	for i := range n.book.rows {
+		if r := &n.book.rows[i]; r.hb != nil && r.hb.Sync.Activity != nil && nowNs-r.heard < report.NodeDownNs {
+			known = append(known, r.hb.Sync.Activity.Disks...)
 		}
 	}
-	return out
+	return known
+}
+
+// referenceFor returns the speed to expect of a disk. A hard disk is not slow because SSDs are
+// faster (P8). Disks on one controller fail together, so those of its own node count only if there
+// are no others. shared says that the result holds for all of the node's disks of that class.
+func referenceFor(s *membership.State, d *membership.Disk, known []raid.DiskHealth) (_ raid.DiskSpeed, shared bool) {
+	var local, remote []raid.DiskSpeed
+	for _, h := range known {
+		switch peer := s.Disk(h.Disk); {
+		case peer == nil || peer.ID == d.ID || h.WriteNs == 0 || h.Persistent:
+		case peer.Class != d.Class && !rule.Off("P8"):
+		case peer.Node == d.Node:
+			local = append(local, h.DiskSpeed)
+		default:
+			remote = append(remote, h.DiskSpeed)
+		}
+	}
+	if len(remote) == 0 {
+		return health.Reference(local), false
+	}
+	return health.Reference(remote), true
 }
 
 // dispensable reports whether all volumes could lose another disk if they did without this one.

@@ -23,9 +23,11 @@ type localDisks struct {
 	gone    []*raid.DiskReply // refusals for disks that are not open, for owners on this node
 	streams map[raid.VolumeID][]remoteStream
 	notes   []wire.DiskNote // what heartbeats say about them
-	paces   map[raid.DiskID]*diskPace
-	keepsNs int64 // when the cluster was last told what they keep
+	keepsNs int64           // when the cluster was last told what they keep
 	repairs repairs
+
+	judges   map[raid.DiskID]*diskJudge
+	verdicts []raid.DiskHealth // for heartbeats
 }
 
 // remoteStream is the newest stream to a local disk of one volume whose owner is another node.

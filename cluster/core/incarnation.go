@@ -103,8 +103,9 @@ func (n *Node) beatAfter(ns int64) {
 		return
 	}
 	m := &n.book.machine
-	hb := &wire.Heartbeat{Heartbeat: n.lease.Beat(n.now), Release: n.opt.Release, LogSlow: n.lease.Log.Slow(n.now),
-		Paths: n.san.Report(n.now, n.group.State()), Silent: n.san.Silence(n.now, n.group.State()),
+	hb := &wire.Heartbeat{Heartbeat: n.lease.Beat(n.now), Release: n.opt.Release,
+		LogHung: n.lease.Log.MayHang(n.now),
+		Paths:   n.san.Report(n.now, n.group.State()), Silent: n.san.Silence(n.now, n.group.State()),
 		Disks: n.disks.open, Reach: n.reach(), Copied: n.copies.own, Peers: slices.Clone(n.peers.conn),
 		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoSpace: n.vols.noSpace(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
@@ -117,7 +118,7 @@ func (n *Node) beatAfter(ns int64) {
 	hb.Apart = n.peers.apart(n.group.State())
 	n.book.reportHosts(n.nvme.target, &hb.Sync, &n.ready)
 	hb.Sync.Follows = n.book.followed()
-	hb.Sync.Activity = n.front.Pace().Activity(n.now)
+	hb.Sync.Activity = n.front.Scheduler().Activity(n.now, n.disks.verdicts)
 	n.heartbeatFrom(n.opt.ID, hb) // which adds the last fields
 	mayComplete := n.book.own.mayComplete(n.now)
 	for i := range n.group.State().Nodes {
@@ -141,7 +142,7 @@ func (n *Node) beatAfter(ns int64) {
 func (n *Node) standsAside() bool {
 	return n.lease.Log.Hangs(n.now) && n.group.State().Voters.Majority(func(id raid.NodeID) bool {
 		h := n.book.last(id)
-		return id != n.opt.ID && h != nil && h.hb != nil && !h.hb.LogSlow && n.now-h.heard < plan.SuspectNs
+		return id != n.opt.ID && h != nil && h.hb != nil && !h.hb.LogHung && n.now-h.heard < plan.SuspectNs
 	})
 }
 
@@ -158,7 +159,7 @@ func (n *Node) heartbeatFrom(from raid.NodeID, hb *wire.Heartbeat) {
 			n.beatAfter(0)
 		}
 		n.front.Clients.Reported(n.now, hb.Clients)
-		n.front.Pace().PeerActivity(n.now, from, hb.Sync.Activity)
+		n.front.Scheduler().PeerActivity(n.now, hb.Sync.Activity)
 	}
 	n.noteHealth(from, hb)
 	ack, ok := n.lease.Heartbeat(n.now, n.group.State(), hb.Heartbeat)

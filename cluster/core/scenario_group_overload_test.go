@@ -23,7 +23,7 @@ func (l *groupLab) takeStalled(step groups.Step) (call uint64) {
 func (l *groupLab) passSaturated(seconds int) {
 	for range seconds {
 		for _, b := range l.boxes {
-			b.input(func(now int64) { b.node.front.Pace().PeerActivity(now, 0, &raid.Activity{Queueing: true}) })
+			b.input(func(now int64) { b.node.front.Scheduler().PeerActivity(now, &raid.Activity{Queueing: true}) })
 		}
 		l.pass(second)
 	}

@@ -18,7 +18,7 @@ const lookEvery, lookEveryPerVolume = time.Second, time.Millisecond
 type looks struct {
 	mu    sync.Mutex
 	watch report.Watch
-	paces report.Paces
+	rates report.FillRates
 	moves report.MoveWatch
 	last  *picture // nil: there is none yet
 
@@ -71,7 +71,7 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 	for _, list := range p.lists() {
 		r.looks.watch.Ages(list, view.NowNs)
 	}
-	p.filling = r.looks.paces.Fillings(view.NowNs, p.status.Volumes)
+	p.filling = r.looks.rates.Fillings(view.NowNs, p.status.Volumes)
 	return p, nil
 }
 
@@ -94,7 +94,7 @@ func (r *Runtime) watchProblems() {
 		r.looks.mu.Lock()
 		r.looks.last = p
 		r.looks.watch.Step(clock.BootNs(), p.lists()...)
-		r.looks.paces.Step(clock.BootNs(), p.status.Volumes)
+		r.looks.rates.Step(clock.BootNs(), p.status.Volumes)
 		r.looks.mu.Unlock()
 		ticker.Reset(max(lookEvery, time.Duration(len(p.status.Volumes))*lookEveryPerVolume))
 		select {

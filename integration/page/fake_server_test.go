@@ -39,8 +39,8 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 		edit(s)
 	}
 	s.Findings = report.Findings(s.Problems)
-	var paces report.Paces
-	s.Filling = paces.Fillings(0, s.Volumes)
+	var rates report.FillRates
+	s.Filling = rates.Fillings(0, s.Volumes)
 	for i := range s.Filling {
 		s.Filling[i].LeftNs = 95e9
 	}

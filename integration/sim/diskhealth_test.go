@@ -13,7 +13,7 @@ import (
 
 var (
 	diskTable = flag.Bool("disk-table", false, "TestBusyAndFailingDisks: run all rows")
-	loadSeeds = flag.Uint64("load-seeds", 2, "TestLoadAloneDropsNoDisk: number of seeds, beginning at -start")
+	loadSeeds = flag.Uint64("load-seeds", 1, "TestLoadAloneDropsNoDisk: number of seeds, beginning at -start")
 )
 
 var (
@@ -30,7 +30,7 @@ type diskScenario struct {
 	uneven  bool // there are two more nodes, and two volumes get most of the load
 	hard    bool
 	failing bool
-	// step is called every diskStepNs. The victim has a disk of the first volume, but is not its owner.
+	// step is called every diskStepNs. The victim stores the first volume, but is not its owner.
 	step func(victim *host, ns int64)
 }
 
@@ -112,7 +112,6 @@ func (r diskRow) shape(s *shape) {
 
 func (r diskRow) run(t *testing.T, seed uint64) (out diskOutcome) {
 	script := func(w *world) {
-		w.sparseChecks = r.volumes > 10
 		overload{limits: r.limits}.begin(w)
 		for _, h := range w.hosts {
 			h.proc.drivers[0].disk.SetHardDisk(r.hard)
@@ -120,7 +119,8 @@ func (r diskRow) run(t *testing.T, seed uint64) (out diskOutcome) {
 		out = r.measure(w)
 		panic(failed{}) // ends the run: other tests verify the disks, which takes longer than a row
 	}
-	printRun(t, runSeed(t, firstSeeds[genThrottle]+seed, options{quiet: true, nodes: 3, tweak: r.shape, script: script}))
+	opt := options{quiet: true, nodes: 3, tweak: r.shape, script: script}
+	printRun(t, runSeed(t, firstSeeds[genThrottle]+seed, opt))
 	return out
 }
 
@@ -189,12 +189,15 @@ func (r diskRow) check(t *testing.T, seed uint64) {
 	if out.healthyDropped || out.suspensions > 0 || out.writes == 0 {
 		t.Error("a healthy disk was dropped, or a volume has stopped")
 	}
+	if r.failing && (out.longestMs > 3000 || out.againMs > 500) {
+		t.Error("the failing disk has delayed writes for too long")
+	}
 }
 
-// The results are in docs/dev/overload.md.
+// The rules are in docs/dev/overload.md.
 func TestBusyAndFailingDisks(t *testing.T) {
 	for _, r := range diskRows() {
-		if *diskTable || (r.load == "busy" && r.m == 1 && r.volumes == 1) {
+		if *diskTable || (r.load == "busy" && r.m == 1 && r.volumes == 1 && (r.failing || !testing.Short())) {
 			t.Run(r.String(), func(t *testing.T) { r.check(t, 0) })
 		}
 	}

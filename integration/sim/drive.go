@@ -278,6 +278,9 @@ func (p *process) open() {
 		p.disks.use(d)
 	}
 	p.keepCopies()
+	if p.w.shape.paces() {
+		p.after(judgeEveryNs, p.judgeDisks)
+	}
 }
 
 // driver runs one store.Disk for one process, as the runtime's worker and syncer would.

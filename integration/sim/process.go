@@ -300,7 +300,7 @@ func (p *process) diskDown(d raid.DiskID, err error) {
 func (p *process) ready() {
 	p.between = false
 	r := p.node.Turn(p.now())
-	if len(r.Events) > 0 || !p.w.sparseChecks {
+	if len(r.Events) > 0 || len(p.w.shape.volumes) < 100 { // the checks visit every volume
 		p.w.checks.afterStep(p, len(r.Events) > 0)
 		if err := p.node.MissedWork(); err != nil {
 			p.w.fail("node %d: %v", p.index+1, err)

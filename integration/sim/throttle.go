@@ -6,6 +6,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/core/wire"
 	"clade/raid"
+	"clade/raid/health"
 	"clade/store"
 	"clade/store/device"
 )
@@ -109,6 +110,26 @@ func (s *session) scattered(n uint64, reads float64) *initiator.Op {
 		return s.readOf(lba, n)
 	}
 	return s.writeOf(lba, n)
+}
+
+const judgeEveryNs = 50 * ms
+
+// judgeDisks passes the disks' measurements to the node, as the daemon's timer does.
+func (p *process) judgeDisks() {
+	samples := map[raid.DiskID]health.Sample{}
+	for _, d := range p.drivers {
+		s := d.disk.TakeSample(p.now())
+		s.Blocked = d.unblockedNs > p.w.sched.nowNs+judgeEveryNs
+		samples[d.id] = s
+	}
+	probe := p.node.JudgeDisks(p.now(), samples)
+	for _, d := range p.drivers {
+		if probe.Has(d.id) {
+			d.disk.Seal()
+			d.kick()
+		}
+	}
+	p.after(judgeEveryNs, p.judgeDisks)
 }
 
 // fifo is a resource that does one thing after the other.

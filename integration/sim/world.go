@@ -38,8 +38,6 @@ type world struct {
 	script   func(*world)              // instead of random faults
 	cluster  membership.UUID           // as it was founded last
 
-	sparseChecks bool // check only steps with events: a check visits every volume
-
 	failure string
 }
 

@@ -9,7 +9,7 @@ import (
 // hostLoad runs requests for some seconds, each after a pause, and reports whether the node then
 // throttles copying for them.
 func hostLoad(latencyNs, pauseNs int64, together int) bool {
-	var p Pace
+	var p Scheduler
 	var a hostActivity
 	for now := second; now < 10*second; now += latencyNs + pauseNs {
 		for range together {
@@ -41,7 +41,7 @@ func TestOnlyActiveHostsThrottleCopying(t *testing.T) {
 
 // Both still yield to host I/O.
 func TestTransfersAndRebuildsDoNotHoldEachOtherBack(t *testing.T) {
-	var p Pace
+	var p Scheduler
 	now := second
 	transfers := func() (ends []func(int64)) {
 		for len(ends) < 100 {
@@ -81,7 +81,7 @@ func TestBackgroundRequestsAreNotHosts(t *testing.T) {
 		for range 2 * hostStreak {
 			p.queue.admit(p.now, &raid.IO{Bytes: raid.BlockBytes, Background: background}, true)
 		}
-		if throttles := p.queue.pace.hostUntilNs > p.now; throttles == background {
+		if throttles := p.queue.scheduler.hostUntilNs > p.now; throttles == background {
 			t.Errorf("background %t: copying is throttled: %t", background, throttles)
 		}
 	}

@@ -128,7 +128,7 @@ func (o *Owner) renewClaims() {
 		copies += m.recoder.readingBytes()
 	}
 	o.eachTable(func(t *regionTable) { tables += t.awaitedBytes(o.now) })
-	b := &o.cfg.Pace.budgets
+	b := &o.cfg.Scheduler.budgets
 	b.hosts.set(&o.claims.hosts, o.queue.wireBytes, o.now)
 	b.reads.set(&o.claims.reads, o.reads.inFlight.blocks*raid.BlockBytes, o.now)
 	b.copies.set(&o.claims.copies, copies, o.now)

@@ -36,10 +36,10 @@ func waiting[T DiskRequest](owners ...*tracedOwner) (out []T) {
 
 // ownersOfOneNode returns the owners of several volumes, which share their node's budgets.
 func ownersOfOneNode(t testing.TB, volumes, extents int, regions uint32) (out []*tracedOwner) {
-	pace := &Pace{}
+	scheduler := &Scheduler{}
 	for range volumes {
 		tr := largeTrace(t, extents, regions)
-		tr.pace = pace
+		tr.scheduler = scheduler
 		out = append(out, tr.serve())
 	}
 	return out
@@ -95,7 +95,7 @@ func TestRegionTablesOfAllVolumesShareABudget(t *testing.T) {
 	expectResynced(t, owners)
 }
 
-// The pace forgets copies that take long, so it does not bound them on a slow link.
+// The scheduler forgets copies that take long, so it does not bound them on a slow link.
 func TestCopiesOfAllVolumesShareABudget(t *testing.T) {
 	owners := ownersOfOneNode(t, 5, 1, 12)
 	returnDiskC(owners, 12, is[*ReqRead])

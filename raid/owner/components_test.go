@@ -33,7 +33,7 @@ func newParts(l raid.Layout) *parts {
 	p.shards = newShardMap(v, g, p.disks)
 	memory, code := &raid.Blocks{}, raid.NewCoder(l)
 	c := newCache(l, 1<<20, memory)
-	p.queue = queue{geo: g, cache: c, pace: &Pace{}, claim: &claim{}, fx: &p.fx}
+	p.queue = queue{geo: g, cache: c, scheduler: &Scheduler{}, claim: &claim{}, fx: &p.fx}
 	p.reads = reader{progress: p.progress, shards: &p.shards, cache: c, code: code, locks: &p.locks, queue: &p.queue}
 	p.form = forming{progress: p.progress, shards: &p.shards, queue: &p.queue, locks: &p.locks,
 		encoder: encoder{&p.shards, code, memory, make([][]byte, l.K+l.Width())}}

@@ -41,14 +41,14 @@ type Config struct {
 	RejoinBaseNs int64
 	AheadAfter   int // bytes read sequentially before reading ahead begins; default 32 KiB
 	LongBytes    int // reads of this length may bypass the cache; default 64 KiB
-	ResyncWindow int // regions in flight for a disk, unless Pace decides; default 16
+	ResyncWindow int // regions in flight for a disk, unless Scheduler decides; default 16
 	// Pool for written blocks; shared by the owners of a node, which calls Turn; default: its own.
-	Blocks  *raid.Blocks
-	Lend    func(bytes int) *raid.Loan // returns memory to rebuild a region in; nil: newly allocated
-	Pace    *Pace                      // shared by the owners of a node; default: one of its own
-	ScrubNs int64                      // duration of a normal scrubbing pass; 0: only requested ones
-	Scrub   raid.ScrubStatus           // progress of a previous owner; the zero value: unknown
-	Missed  *Missed                    // of the last owner, if that was in this process; nil: unknown
+	Blocks    *raid.Blocks
+	Lend      func(bytes int) *raid.Loan // returns memory to rebuild a region in; nil: newly allocated
+	Scheduler *Scheduler                 // shared by the owners of a node; default: one of its own
+	ScrubNs   int64                      // duration of a normal scrubbing pass; 0: only requested ones
+	Scrub     raid.ScrubStatus           // progress of a previous owner; the zero value: unknown
+	Missed    *Missed                    // of the last owner, if that was in this process; nil: unknown
 
 	// Distance says how far away a disk is: near disks are preferred for reads. It is called when
 	// the disk is connected. nil: all disks are equally near.
@@ -86,8 +86,8 @@ func (c Config) withDefaults() Config {
 	if c.Blocks == nil {
 		c.Blocks = &raid.Blocks{}
 	}
-	if c.Pace == nil {
-		c.Pace = &Pace{}
+	if c.Scheduler == nil {
+		c.Scheduler = &Scheduler{}
 	}
 	def(&c.AckTimeoutNs, 3*second)
 	def(&c.HangNs, second)

@@ -15,6 +15,7 @@ type dropReason uint8
 const ( // in order of severity: from dropGap on, requests in flight will not be answered
 	dropNone dropReason = iota
 	dropDisconnected
+	dropAvoided
 	dropSlow
 	dropGap
 	dropGone
@@ -139,20 +140,23 @@ func (o *Owner) watchMembers() {
 		}
 		overdue := x.overdueNs(&o.clock)
 		if x.link.started && x.chain.quietNs(&o.clock) > o.cfg.HangNs/4*x.drive.patience() {
-			o.noteStall(x)
+			x.drive.queue.lateUntilNs = o.now + queuedNs
 		}
 		timeoutNs := o.cfg.AckTimeoutNs * x.drive.patience()
 		reconnected := x.link.up && x.link.started && overdue < o.cfg.DisconnectNs
-		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) || o.backlogExplains(x) }
-		excused := func() bool { return othersAsSlow() || x.advances(&o.clock, o.cfg.HangNs) || o.withinGrace(x) }
+		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) }
+		excused := func() bool { return o.withinGrace(x) || othersAsSlow() || x.advances(&o.clock, o.cfg.HangNs) }
 		switch {
+		case o.delaysWrites(x) && (x.away.drop == dropSlow || !othersAsSlow()):
+			o.dropSlowDisk(x, "it is much slower than other disks, and delays writes")
+		case o.avoids(x):
+			o.dropDisk(x, dropAvoided, "it is much slower than other disks")
 		case !x.inW:
 			if overdue > timeoutNs/2 && !excused() {
-				o.leave(x, "it is too slow")
-				// Writes may have waited for its credit: wait longer each time.
-				x.away.backOff(o.now, o.cfg.RejoinBaseNs, backoffSlowMaxNs)
+				o.dropSlowDisk(x, "it is too slow")
 			}
-		case x.away.drop == dropSlow && othersAsSlow(), x.away.drop == dropDisconnected && reconnected:
+		case x.away.drop == dropSlow && (othersAsSlow() || o.withinGrace(x)), x.away.drop == dropAvoided,
+			x.away.drop == dropDisconnected && reconnected:
 			x.away.drop = dropNone
 		case x.away.drop != dropNone:
 		case !x.link.up && (x.link.nodeDead || o.now-x.link.downNs >= o.cfg.DisconnectNs):
@@ -165,8 +169,7 @@ func (o *Owner) watchMembers() {
 		}
 	}
 	if slowest != nil { // never two simultaneously: the slow one may be this node (B: L5)
-		o.dropDisk(slowest, dropSlow,
-			fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
+		o.dropSlowDisk(slowest, fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
 	}
 	o.proposeDrop()
 }
@@ -301,7 +304,8 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 // Batches in which it takes part keep their seq and participants, but no longer wait for it.
 func (o *Owner) leave(x *disk, why string) {
 	limit := backoffOtherMaxNs
-	if x.away.drop == dropSlow {
+	x.away.tooSlow = x.away.drop == dropSlow
+	if x.away.tooSlow {
 		limit = backoffSlowMaxNs
 	}
 	o.event(raid.OwnerEvent{Kind: raid.EventDropped, Disk: x.id, Text: why})

@@ -5,6 +5,7 @@ import (
 	"sort"
 
 	"clade/raid"
+	"clade/raid/health"
 	"clade/raid/rule"
 )
 
@@ -18,8 +19,6 @@ const (
 	queuedNs = 100 * ms
 	// queueGrainNs is the precision with which queues are followed.
 	queueGrainNs = 10 * ms
-	// peakHalfLifeNs is how quickly a long delay is forgotten.
-	peakHalfLifeNs = 2 * second
 	// overtakenNs is how long a Read may remain after the device has answered a later one.
 	overtakenNs = second
 )
@@ -30,15 +29,15 @@ type diskQueue struct {
 	// once an earlier request has been answered after it.
 	late []lateReply
 
-	deviceNs int64 // the last reply to a Read that came from the device
-	gaps     peak  // the pauses before such replies
+	deviceNs int64       // the last reply to a Read that came from the device
+	gaps     health.Peak // the pauses before such replies
 
-	writes      peak
+	writes      health.Peak
 	lateUntilNs int64
 
-	// How long writes have been unacknowledged, as seen by this node and by the others.
-	stalls, peerStalls peak
-	grace, peerGrace   grace
+	health        raid.DiskHealth
+	healthUntilNs int64
+	measured      bool // its node sends verdicts
 }
 
 type lateReply struct{ sentNs, answeredNs int64 }
@@ -92,23 +91,10 @@ func (q *diskQueue) busy(nowNs int64) bool {
 	return len(q.late) > 0 && nowNs-q.late[len(q.late)-1].answeredNs < second
 }
 
-// peak is the longest of some recent durations.
-type peak struct{ ns, atNs int64 }
-
-func (p *peak) at(nowNs int64) int64 { return p.ns >> (max(nowNs-p.atNs, 0) / peakHalfLifeNs) }
-
-func (p *peak) add(ns, nowNs int64) {
-	if ns > p.at(nowNs) {
-		*p = peak{ns, nowNs}
-	}
-}
-
 // acknowledged takes the acknowledgement of a record.
 func (q *diskQueue) acknowledged(sentNs int64, t *clock) {
 	q.answered(sentNs, t.now)
-	tookNs := t.now - max(sentNs, t.wokeNs)
-	q.writes.add(tookNs, t.now)
-	q.grace.extend(slackFactor*tookNs, t.now)
+	q.writes.Add(t.now-max(sentNs, t.wokeNs), t.now)
 }
 
 // recentWriteNs returns how long the disk has recently taken for a write. On a saturated disk that
@@ -117,12 +103,7 @@ func (q *diskQueue) recentWriteNs(nowNs int64) int64 {
 	if q == nil || rule.Off("WRITE_PEAK") {
 		return 0
 	}
-	return q.writes.at(nowNs)
-}
-
-// stalledNs returns for how long the disk has recently kept a write of any volume waiting.
-func (q *diskQueue) stalledNs(nowNs int64) int64 {
-	return max(q.stalls.at(nowNs), q.peerStalls.at(nowNs))
+	return q.writes.At(nowNs)
 }
 
 // lateForAnyVolume reports whether some owner has just found a write to the disk overdue.
@@ -130,7 +111,7 @@ func (q *diskQueue) lateForAnyVolume(nowNs int64) bool { return q != nil && nowN
 
 // deviceAnswered takes a reply to a Read that came from the device.
 func (q *diskQueue) deviceAnswered(sentNs, nowNs int64) {
-	q.gaps.add(nowNs-max(sentNs, q.deviceNs), nowNs)
+	q.gaps.Add(nowNs-max(sentNs, q.deviceNs), nowNs)
 	q.deviceNs = nowNs
 }
 
@@ -158,7 +139,7 @@ func (o *Owner) advances(out *readOut) bool {
 	if out.overtakenNs == 0 && out.id < d.newestRead && !rule.Off("READ_OVERTAKEN") {
 		out.overtakenNs = o.now
 	}
-	silenceNs := min(max(slackFactor*d.queue.gaps.at(o.now), o.cfg.ReadTimeoutNs), o.cfg.AckTimeoutNs)
+	silenceNs := min(max(slackFactor*d.queue.gaps.At(o.now), o.cfg.ReadTimeoutNs), o.cfg.AckTimeoutNs)
 	if out.overtakenNs != 0 && o.now-out.overtakenNs >= max(overtakenNs, silenceNs) {
 		return false
 	}

@@ -12,7 +12,6 @@ func init() {
 		story{"READ_OTHERS_BUSY", queuedReadsAreNotRepeated}, story{"READ_OVERTAKEN", aStuckReadGoesElsewhere},
 		story{"READ_FROM_MEMORY", aStuckReadGoesElsewhere}, story{"QUEUE_MOVES", aDiskWithAMovingQueueStays},
 		story{"PACED_HANG", aPacedDiskHangsWhileItOwesCredit}, story{"WRITE_PEAK", unevenlySlowDisksStay},
-		story{"SUDDEN_CAP", suddenlyThrottledDisksStay}, story{"PEER_STALLS", suddenlyThrottledDisksStay},
 		story{"PEER_HOSTS", jobsYieldToTheHostsOfPeers})
 }
 
@@ -167,40 +166,13 @@ func unevenlySlowDisksStay(t testing.TB) {
 	tr.heal()
 }
 
-// stallUnderPeerLoad writes while disk C is silent for 8 s, and another node has a large backlog.
-// That node sees the given disks stall too.
-func stallUnderPeerLoad(t testing.TB, stalled ...DiskID) (w *tracedOwner, waitedNs int64) {
-	tr := newTrace21(t)
-	tr.pace = &Pace{}
-	w = tr.serve()
-	w.write(0, 1)
-	beganNs := tr.now
-	w.mute = func(r *DiskReply) bool {
-		a := &Activity{Bytes: 16 << 20}
-		for _, d := range stalled {
-			a.Stalls = append(a.Stalls, Stall{Disk: d, Ns: tr.now - beganNs})
-		}
-		tr.pace.PeerActivity(tr.now, 9, a)
-		return r.Disk == diskC && tr.now < beganNs+8*second
-	}
-	return w, w.waits(0, 2)
-}
-
-func suddenlyThrottledDisksStay(t testing.TB) {
-	w, _ := stallUnderPeerLoad(t, diskA, diskB, diskC)
-	w.mustKeepAllDisks(EventSuspended)
-	if _, waitedNs := stallUnderPeerLoad(t, diskB, diskC); waitedNs > 1100*ms {
-		t.Fatalf("beside a prompt disk, a hung one stalls writes for %d ms", waitedNs/ms)
-	}
-}
-
 func jobsYieldToTheHostsOfPeers(t testing.TB) {
-	var p Pace
+	var p Scheduler
 	nowNs := second
 	percentAtWork := func(a *Activity) int {
 		steps := 0
 		for range 1000 {
-			p.PeerActivity(nowNs, 9, a)
+			p.PeerActivity(nowNs, a)
 			end, ok := p.BeginTransfer(nowNs, BlocksPerRegion)
 			nowNs += 10 * ms
 			if ok {
@@ -208,7 +180,7 @@ func jobsYieldToTheHostsOfPeers(t testing.TB) {
 				end(nowNs)
 			}
 		}
-		if echo := p.Activity(nowNs); echo != nil {
+		if echo := p.Activity(nowNs, nil); echo != nil {
 			t.Fatalf("a node without hosts reports %+v", echo)
 		}
 		return steps / 10

@@ -84,6 +84,7 @@ type absence struct {
 	missed    *missed // blocks that the disk lacks since it was dropped; nil: unknown
 	rejoinNs  int64   // the disk is not taken back before
 	backoffNs int64
+	tooSlow   bool   // it last left because it held up writes
 	inSyncNs  int64  // since when the disk is in-sync again
 	inSyncVer uint64 // version of the volume with which InSync was last proposed for it
 }

@@ -19,8 +19,8 @@
 //	            commit.go
 //	reads       read.go, fetch.go, cache.go, readahead.go, inflightreads.go, strictread.go,
 //	            unreadable.go; bypass.go for long reads
-//	disks       disks.go, diskhealth.go, flowcontrol.go, insynclist.go, shardmap.go
-//	background  regionjob.go, regioncopy.go, regionlock.go; pace.go and throttle.go share the
+//	disks       disks.go, diskhealth.go, verdicts.go, flowcontrol.go, insynclist.go, shardmap.go
+//	background  regionjob.go, regioncopy.go, regionlock.go; scheduler.go and throttle.go share the
 //	            node between hosts and the three kinds of work below
 //	resync      resync.go, resyncplan.go, dirtyblocks.go
 //	migration   migration.go; relayoutcopy.go and relayoutwrite.go for a new layout

@@ -518,7 +518,7 @@ func (o *Owner) fencingStep() {
 		return
 	}
 	nodeDead := func(d raid.DiskID) bool { return o.disks.find(d).link.nodeDead }
-	o.fence.hardDisks = o.cfg.Pace.Classes.hardDisks
+	o.fence.hardDisks = o.cfg.Scheduler.Classes.hardDisks
 	o.fence.slackNs = o.disks.fenceSlackNs(&o.fence)
 	wasBehind := o.fence.behind
 	c, releaseWhy := o.fence.decide(o.v, o.now, max(o.cfg.FenceWaitNs, o.fence.slackNs), nodeDead)

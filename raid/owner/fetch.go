@@ -228,7 +228,7 @@ func (l *reader) fetched(f *fetch) {
 		}
 		l.code.Rebuild(f.got, f.want)
 		if len(x.queued) == 0 { // no write needs the row
-			l.queue.pace.readDegraded()
+			l.queue.scheduler.readDegraded()
 		}
 	}
 	for role, b := range f.got {

@@ -2,13 +2,14 @@ package owner
 
 import (
 	"clade/raid"
+	"clade/raid/health"
 	"clade/raid/rule"
 )
 
 // A healthy hard disk under load answers a write after most of a second, and queues reads for much
 // longer. So its timeouts are multiples of those of other disks.
 const (
-	hardDiskPatience = 4
+	hardDiskPatience = health.HardDiskFactor
 	// congestedPatience applies to reads while a hard disk answers them after their timeout.
 	// Rebuilding their blocks from k other disks would multiply the load that has caused the delay.
 	congestedPatience = 100

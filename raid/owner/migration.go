@@ -281,7 +281,7 @@ func (o *Owner) migrationStep() {
 		m.proposedNs = o.now
 		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
 	}
-	for len(o.joins) == 0 && m.busy() < o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow) {
+	for len(o.joins) == 0 && m.busy() < o.cfg.Scheduler.volumeWindow(o.cfg.ResyncWindow) {
 		r, ask := m.choose(o.now, o.v.Holes)
 		switch {
 		case r == nil:
@@ -299,12 +299,12 @@ func (o *Owner) migrationStep() {
 		if role, _ := o.geo.Held(x.id, r.key); !o.shards.disk(r.key.Row(0), role).inSync {
 			u = o.shards.rebuildUrgency(o.v) // it replaces a lost shard
 		}
-		if !o.cfg.Pace.budgets.mayCopy(m.busy() == 0) ||
-			!o.cfg.Pace.may(o.now, u, jobMigrate, m.left(), o.queue.hosts.disks) {
+		if !o.cfg.Scheduler.budgets.mayCopy(m.busy() == 0) ||
+			!o.cfg.Scheduler.may(o.now, u, jobMigrate, m.left(), o.queue.hosts.disks) {
 			return // choose returns r again
 		}
 		r.job = regionJob(jobMigrate, x, r.key)
-		r.job.move, r.job.ticket = r, o.cfg.Pace.begin(u, r.job.cost())
+		r.job.move, r.job.ticket = r, o.cfg.Scheduler.begin(u, r.job.cost())
 		o.startCopy(r.job)
 	}
 }

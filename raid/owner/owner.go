@@ -96,11 +96,11 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 	o.cache.guard, o.locks.guard = &o.guard, &o.guard
 	for _, m := range v.Members {
 		o.disks = append(o.disks, &disk{id: m.Disk, inSync: m.InSync, link: diskLink{downNs: nowNs},
-			drive: drive{queue: o.cfg.Pace.queues.of(m.Disk)}})
+			drive: drive{queue: o.cfg.Scheduler.queues.of(m.Disk)}})
 	}
 	o.shards = newShardMap(v, o.geo, o.disks)
-	o.queue = queue{geo: o.geo, cache: o.cache, pace: o.cfg.Pace, fx: &o.fx, hosts: hostActivity{disks: v.Disks()},
-		claim: &o.claims.hosts}
+	o.queue = queue{geo: o.geo, cache: o.cache, scheduler: o.cfg.Scheduler, fx: &o.fx,
+		hosts: hostActivity{disks: v.Disks()}, claim: &o.claims.hosts}
 	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
 		queue: &o.queue, mirrored: v.Layout.K == 1 && !v.Holes,
 		runs:   runs{cache: o.cache, allowed: !o.cfg.Strict && !v.Holes, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
@@ -112,7 +112,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		o.cfg.Missed = nil
 	}
 	// The status is passed on even if this owner never becomes active.
-	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, pace: o.cfg.Pace, passNs: cfg.ScrubNs}
+	o.scrub = scrubber{ScrubStatus: cfg.Scrub, geo: o.geo, scheduler: o.cfg.Scheduler, passNs: cfg.ScrubNs}
 	o.scrub.Lost = max(o.scrub.Lost, v.LostRows)
 	if v.Swapped && v.Recodes() {
 		o.scrub.restart(o.cfg.Seed)
@@ -252,7 +252,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 	if x == nil || r.Vol != o.v.ID || r.Epoch != o.epoch || o.state == raid.OwnerDead {
 		return
 	}
-	x.drive.hear(r, &o.cfg.Pace.Classes)
+	x.drive.hear(r, &o.cfg.Scheduler.Classes)
 	if r.Kind == raid.RepNack && r.Nack == raid.NackFence && r.Fence > o.epoch {
 		o.fx.Events = append(o.fx.Events, raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Fence})
 		o.die("a disk is fenced for a later epoch")
@@ -284,7 +284,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 }
 
 func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
-	o.cfg.Pace.advance(o.now)
+	o.cfg.Scheduler.advance(o.now)
 	switch r.Kind {
 	case raid.RepStarted:
 		o.startedReply(x, r)
@@ -354,7 +354,7 @@ func (o *Owner) NextTickNs() int64 {
 			return o.now
 		}
 	}
-	if at := o.cfg.Pace.wakeNs; at >= o.now && (len(o.joins) > 0 || o.migration != nil) {
+	if at := o.cfg.Scheduler.wakeNs; at >= o.now && (len(o.joins) > 0 || o.migration != nil) {
 		t = min(t, at)
 	}
 	return t
@@ -404,7 +404,7 @@ func (e *Effects) reset() {
 
 // activeStep is one turn of an ACTIVE owner. Members first: dropping a disk may let batches commit.
 func (o *Owner) activeStep() {
-	o.cfg.Pace.advance(o.now)
+	o.cfg.Scheduler.advance(o.now)
 	if o.suspendedNs == 0 { // otherwise hosts wait for the resync
 		o.queue.noteWaitingHosts(o.now)
 	}
@@ -431,7 +431,7 @@ func (o *Owner) activeStep() {
 	o.scrubStep() // it locks regions for which writes may be waiting
 	o.reads.runs.expire(o.now)
 	o.startReads()
-	budgets := &o.cfg.Pace.budgets
+	budgets := &o.cfg.Scheduler.budgets
 	budgets.reads.add(&o.claims.reads, o.reads.readAhead(o.v.Size, budgets.aheadBytes()), o.now)
 	o.sendRuns()
 	o.settle()
@@ -525,7 +525,9 @@ func (o *Owner) Settled(soon bool) bool {
 	if o.suspendedNs != 0 || len(o.joins) > 0 {
 		return o.suspendedNs != 0 && o.v.EndsBy(o.disks.where((*disk).readable))
 	}
-	returned := func(x *disk) bool { return !x.inSync && x.link.up && (x.link.started || x.link.asks <= 1) }
+	returned := func(x *disk) bool {
+		return !x.inSync && x.link.up && (x.link.started || x.link.asks <= 1) && !o.barred(x)
+	}
 	return !soon || !slices.ContainsFunc(o.disks, returned)
 }
 

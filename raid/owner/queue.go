@@ -48,12 +48,12 @@ type writeHints struct {
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
 // reads until their data has arrived.
 type queue struct {
-	geo   *raid.Geometry
-	cache *cache
-	pace  *Pace
-	claim *claim // its part of the budget for hosts
-	hosts hostActivity
-	fx    *Effects // where the answers go
+	geo       *raid.Geometry
+	cache     *cache
+	scheduler *Scheduler
+	claim     *claim // its part of the budget for hosts
+	hosts     hostActivity
+	fx        *Effects // where the answers go
 
 	order     uint64
 	writes    []*request // no seq yet
@@ -121,7 +121,7 @@ func (o *Owner) Crowded() bool { return o.queueUses(2) }
 // queueUses reports whether the admitted requests have reached 1/n of the volume's limit, or of its
 // share of the node's budget.
 func (o *Owner) queueUses(n int) bool {
-	return o.queue.bytes >= o.cfg.QueueBytesMax/n || o.queue.wireBytes >= o.cfg.Pace.budgets.hostShare()/n
+	return o.queue.bytes >= o.cfg.QueueBytesMax/n || o.queue.wireBytes >= o.cfg.Scheduler.budgets.hostShare()/n
 }
 
 // Write admits a write. This fixes its place in the order of all requests for the same sectors
@@ -247,7 +247,7 @@ func (q *queue) admitUnpinned(nowNs int64, io *raid.IO, open bool) *request {
 		return nil
 	}
 	if !io.Background {
-		q.hosts.admitted(nowNs, q.pace)
+		q.hosts.admitted(nowNs, q.scheduler)
 	}
 	q.order++
 	r := q.take()
@@ -256,7 +256,7 @@ func (q *queue) admitUnpinned(nowNs int64, io *raid.IO, open bool) *request {
 	r.host, r.spans = !io.Background, q.geo.SpansOf(r.spans, io)
 	q.bytes += io.Bytes
 	q.wireBytes += len(r.spans) * raid.BlockBytes
-	q.pace.budgets.hosts.set(q.claim, q.wireBytes, nowNs)
+	q.scheduler.budgets.hosts.set(q.claim, q.wireBytes, nowNs)
 	return r
 }
 
@@ -321,7 +321,7 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	}
 	q.bytes -= r.bytes
 	q.wireBytes -= len(r.spans) * raid.BlockBytes
-	q.pace.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.wireBytes))
+	q.scheduler.budgets.hosts.resize(q.claim, min(q.claim.bytes, q.wireBytes))
 	if r.write {
 		i, ok := slices.BinarySearch(q.open, r.order)
 		if !q.cache.guard.Assert(ok, "a write finishes once") {
@@ -337,7 +337,7 @@ func (q *queue) finish(r *request, kind raid.DoneKind, data [][]byte) {
 	}
 	if r.host && (kind == raid.DoneRead || kind == raid.DoneWrite) {
 		for range 1 + len(r.combined) {
-			q.hosts.served(r.atNs, q.pace)
+			q.hosts.served(r.atNs, q.scheduler)
 		}
 	}
 	q.fx.done(r.token, kind, data)

@@ -13,7 +13,7 @@ import (
 func (o *Owner) startCopy(c *fillJob) {
 	c.got = make([][][]byte, o.v.Layout.Width())
 	o.copies = append(o.copies, c)
-	o.cfg.Pace.budgets.copies.add(&o.claims.copies, c.cost()*raid.BlockBytes, o.now)
+	o.cfg.Scheduler.budgets.copies.add(&o.claims.copies, c.cost()*raid.BlockBytes, o.now)
 	if c.kind == jobResync {
 		c.join.inFlight += c.cost()
 	}
@@ -217,12 +217,12 @@ func (o *Owner) endCopy(c *fillJob) {
 	switch c.kind {
 	case jobResync:
 		c.join.inFlight -= c.cost()
-		o.cfg.Pace.end(o.now, c.ticket, c.filled)
+		o.cfg.Scheduler.end(o.now, c.ticket, c.filled)
 	case jobRelayout:
 		o.migration.recoder.filled(o, c)
 	case jobMigrate:
 		o.migration.ended(c.move, c.filled, o.now)
-		o.cfg.Pace.end(o.now, c.ticket, c.filled)
+		o.cfg.Scheduler.end(o.now, c.ticket, c.filled)
 	}
 }
 

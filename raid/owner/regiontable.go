@@ -104,7 +104,7 @@ func (o *Owner) eachTable(do func(*regionTable)) {
 // askRegions asks all in-sync disks of an extent when its regions last changed, and begins the
 // table with these requests. It waits while one of them cannot be read.
 func (o *Owner) askRegions(t *regionTable, ext uint32) {
-	budgets := &o.cfg.Pace.budgets
+	budgets := &o.cfg.Scheduler.budgets
 	unreadable := func(d *disk) bool { return d.inSync && !d.readable() }
 	if !budgets.mayAsk(true) || slices.ContainsFunc(o.shards.extent(ext), unreadable) {
 		return

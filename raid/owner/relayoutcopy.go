@@ -90,11 +90,11 @@ func (c *recoder) step(o *Owner) {
 		}
 		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
 	}
-	window := max(o.cfg.Pace.volumeWindow(2*o.cfg.ResyncWindow)/c.code.K, 1)
-	for c.running && !o.cfg.Pace.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window {
+	window := max(o.cfg.Scheduler.volumeWindow(2*o.cfg.ResyncWindow)/c.code.K, 1)
+	for c.running && !o.cfg.Scheduler.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window {
 		r := c.choose(o)
-		if r == nil || !o.cfg.Pace.budgets.mayCopy(len(c.jobs) == 0) ||
-			!o.cfg.Pace.may(o.now, urgencyRoutine, jobRelayout, m.left(), o.queue.hosts.disks) {
+		if r == nil || !o.cfg.Scheduler.budgets.mayCopy(len(c.jobs) == 0) ||
+			!o.cfg.Scheduler.may(o.now, urgencyRoutine, jobRelayout, m.left(), o.queue.hosts.disks) {
 			return
 		}
 		c.begin(o, r)
@@ -173,8 +173,8 @@ func (c *recoder) readingBytes() (bytes int) {
 // begin starts to read the data of a region.
 func (c *recoder) begin(o *Owner, r *pendingRegion) {
 	j := &recodeJob{r: r, blocks: make([]neighbour, c.code.K*raid.BlocksPerRegion)}
-	j.ticket = o.cfg.Pace.begin(urgencyRoutine, len(j.blocks))
-	o.cfg.Pace.budgets.copies.add(&o.claims.copies, len(j.blocks)*raid.BlockBytes, o.now)
+	j.ticket = o.cfg.Scheduler.begin(urgencyRoutine, len(j.blocks))
+	o.cfg.Scheduler.budgets.copies.add(&o.claims.copies, len(j.blocks)*raid.BlockBytes, o.now)
 	r.recode, c.jobs = j, append(c.jobs, j)
 	for i := range j.blocks {
 		if s, ok := c.sourceOf(r.key.Row(uint32(i%raid.BlocksPerRegion)), i/raid.BlocksPerRegion); ok {
@@ -342,5 +342,5 @@ func (c *recoder) end(o *Owner, j *recodeJob, full bool) {
 	c.jobs = slices.DeleteFunc(c.jobs, func(x *recodeJob) bool { return x == j })
 	j.r.recode = nil
 	c.moves.ended(j.r, full, o.now)
-	o.cfg.Pace.end(o.now, j.ticket, full)
+	o.cfg.Scheduler.end(o.now, j.ticket, full)
 }

@@ -16,6 +16,10 @@ func (o *Owner) resyncStep() {
 		if !outside || !ready || o.joins.of(x) != nil || o.release.on {
 			continue
 		}
+		if o.barred(x) {
+			x.away.rejoinNs = o.now + probationLookNs
+			continue
+		}
 		stale := o.v.Member(x.id).Stale
 		if o.cannotResync(x) {
 			continue
@@ -66,7 +70,7 @@ func (o *Owner) inquire(j *join, asks []regionsAsk) {
 // continueAsking sends further questions, and continues the join once all are answered. A disk that
 // holds nothing and is stale as of 0 is wiped.
 func (o *Owner) continueAsking(j *join) {
-	budgets := &o.cfg.Pace.budgets
+	budgets := &o.cfg.Scheduler.budgets
 	for j.wantsToAsk() && budgets.mayAsk(len(j.asked) == 0) {
 		id := o.newID()
 		a := j.ask(id, o.now)
@@ -127,17 +131,17 @@ func (o *Owner) continueJoin(j *join) {
 	}
 }
 
-// startCopies starts copies as far as the window and the pace allow.
+// startCopies starts copies as far as the window and the scheduler allow.
 func (o *Owner) startCopies(j *join) {
 	u := o.shards.rebuildUrgency(o.v)
 	// A copy may fail immediately, and end the join.
-	for o.now >= j.againNs && j.more(o.cfg.Pace.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
-		if !o.cfg.Pace.budgets.mayCopy(j.inFlight == 0) ||
-			!o.cfg.Pace.may(o.now, u, jobResync, j.todo.len, o.queue.hosts.disks) {
+	for o.now >= j.againNs && j.more(o.cfg.Scheduler.volumeWindow(o.cfg.ResyncWindow)) && o.joins.of(j.x) == j {
+		if !o.cfg.Scheduler.budgets.mayCopy(j.inFlight == 0) ||
+			!o.cfg.Scheduler.may(o.now, u, jobResync, j.todo.len, o.queue.hosts.disks) {
 			return
 		}
 		c := j.next()
-		c.ticket = o.cfg.Pace.begin(u, c.cost())
+		c.ticket = o.cfg.Scheduler.begin(u, c.cost())
 		o.startCopy(c)
 	}
 }

@@ -34,7 +34,7 @@ func (o *Owner) scrubStep() {
 
 // mayScrub reports whether all disks can be compared, and no more urgent work needs them.
 func (o *Owner) mayScrub() bool {
-	if o.suspendedNs != 0 || o.release.on || len(o.joins) > 0 || len(o.copies) > 0 || !o.cfg.Pace.mayScrub(o.now) {
+	if o.suspendedNs != 0 || o.release.on || len(o.joins) > 0 || len(o.copies) > 0 || !o.cfg.Scheduler.mayScrub(o.now) {
 		return false
 	}
 	for _, x := range o.disks {

@@ -13,9 +13,9 @@ import (
 // reads the regions and compares them, see scrub.go.
 type scrubber struct {
 	raid.ScrubStatus
-	geo    *raid.Geometry
-	pace   *Pace
-	passNs int64 // duration of a normal pass; 0: only requested ones
+	geo       *raid.Geometry
+	scheduler *Scheduler
+	passNs    int64 // duration of a normal pass; 0: only requested ones
 
 	records    bool // see RecordLostRows
 	mapped     bool // likewise
@@ -24,7 +24,7 @@ type scrubber struct {
 
 	dueNs   int64        // when the next region is due, unless a pass was requested
 	turnNs  int64        // when the last region was read
-	endTurn func(int64)  // tells Pace that job has ended
+	endTurn func(int64)  // tells Scheduler that job has ended
 	job     *fillJob     // the region that is being read
 	current *regionScrub // the region of job
 	next    *regionScrub // state of the next region; nil: not read yet
@@ -226,9 +226,9 @@ func (s *scrubber) choose(nowNs int64) (do scrubTask) {
 	return do
 }
 
-// takeTurn reports whether Pace lets the scrubber begin to read a region.
+// takeTurn reports whether Scheduler lets the scrubber begin to read a region.
 func (s *scrubber) takeTurn(nowNs int64) (ok bool) {
-	s.endTurn, ok = s.pace.beginScrub(nowNs, s.turnNs)
+	s.endTurn, ok = s.scheduler.beginScrub(nowNs, s.turnNs)
 	return ok
 }
 

@@ -3,15 +3,15 @@ package owner
 import (
 	"clade/raid"
 	"clade/raid/backoff"
+	"clade/raid/health"
 	"clade/raid/rule"
 )
 
 // If all disks are slow, as throttled cloud disks are, dropping one gains nothing and costs
 // redundancy. So a disk's timeouts stretch with the latency of the volume's other disks.
 const (
-	// slackFactor allows for a request that waits behind a journal write and a checkpoint.
-	slackFactor = 4
-	slackMaxNs  = 30 * second
+	slackFactor = health.SlackFactor
+	slackMaxNs  = health.WaitMaxNs
 )
 
 // writeLatency is how long a disk took for its latest durable reply.
@@ -41,32 +41,6 @@ func (l disks) slackNs(x *disk, t *clock) int64 {
 		}
 	}
 	return min(slackFactor*min(fastestNs, provenNs), slackMaxNs)
-}
-
-// slowestBytesPerSecond is the lowest rate that a healthy disk is assumed to be throttled to.
-const slowestBytesPerSecond = 1_000_000
-
-// backlogNs returns how long such a disk would need for all that the cluster has in flight.
-func (o *Owner) backlogNs() int64 {
-	return int64(o.cfg.Pace.clusterBytes(o.now)) * (second / slowestBytesPerSecond)
-}
-
-// backlogExplains reports whether x may be late because all disks have just been throttled. They
-// then hold a backlog that was sized for their earlier speed, and answer nothing for seconds, so no
-// reply shows that they are slow.
-func (o *Owner) backlogExplains(x *disk) bool {
-	return x.link.up && x.overdueNs(&o.clock) <= o.backlogSlackNs(x) && !rule.Off("SUDDEN_CAP")
-}
-
-// backlogSlackNs returns how long x may need for its backlog, given the other disks' stalls.
-func (o *Owner) backlogSlackNs(x *disk) int64 {
-	ns := min(o.backlogNs(), slackMaxNs)
-	for _, y := range o.disks {
-		if x.comparesWith(y) {
-			ns = min(ns, slackFactor*y.drive.queue.stalledNs(o.now))
-		}
-	}
-	return ns
 }
 
 // fenceSlackNs is like slackNs for the reports of a takeover: the fastest report decides. Before

@@ -12,7 +12,7 @@ import (
 // operations in order of arrival. A copy is copySteps operations in a row, and waits for the
 // network before each of them.
 type model struct {
-	pace      Pace
+	scheduler Scheduler
 	requestNs int64 // service time of a host's request
 	stepNs    int64 // service time of one step of a copy
 	depth     int   // of a host that sends its next request as soon as one is answered
@@ -59,15 +59,15 @@ func (m *model) execute(ns int64, then func()) {
 
 func (m *model) request(then func()) {
 	since := m.now
-	m.pace.admitted(since)
+	m.scheduler.admitted(since)
 	ns := m.requestNs
 	if m.degraded > 0 && m.rnd.IntN(100) < m.degraded {
-		m.pace.readDegraded()
+		m.scheduler.readDegraded()
 		ns += ns * 2 / 3
 	}
 	m.execute(ns, func() {
-		m.pace.advance(m.now)
-		m.pace.served(since)
+		m.scheduler.advance(m.now)
+		m.scheduler.served(since)
 		m.latencies = append(m.latencies, m.now-since+modelWireNs)
 		m.at(m.now+modelWireNs, then)
 	})
@@ -86,7 +86,7 @@ func (m *model) copyStep(v *modelVolume, t ticket, steps int) {
 		return
 	}
 	v.under, v.done, v.doneNs = v.under-1, v.done+1, m.now
-	m.pace.end(m.now, t, true)
+	m.scheduler.end(m.now, t, true)
 	m.turn()
 }
 
@@ -95,15 +95,16 @@ func (m *model) turn() {
 	under := 0
 	for i := range m.volumes {
 		v := &m.volumes[i]
-		for v.left > 0 && v.under < m.pace.volumeWindow(4) && m.pace.may(m.now, v.urgency, v.kind, v.left, nil) {
+		for v.left > 0 && v.under < m.scheduler.volumeWindow(4) &&
+			m.scheduler.may(m.now, v.urgency, v.kind, v.left, nil) {
 			v.left, v.under = v.left-1, v.under+1
-			m.copyStep(v, m.pace.begin(v.urgency, raid.BlocksPerRegion), copySteps)
+			m.copyStep(v, m.scheduler.begin(v.urgency, raid.BlocksPerRegion), copySteps)
 		}
 		under += v.under
 	}
 	m.mostUnder = max(m.mostUnder, under)
-	if m.pace.wakeNs > m.now {
-		m.at(m.pace.wakeNs, m.turn)
+	if m.scheduler.wakeNs > m.now {
+		m.at(m.scheduler.wakeNs, m.turn)
 	}
 }
 
@@ -163,7 +164,7 @@ func hdd(depth, perSecond int) model {
 }
 
 func (m model) with(p raid.RebuildPriority, fast bool) model {
-	m.pace.Priority, m.pace.Fast = p, fast
+	m.scheduler.Priority, m.scheduler.Fast = p, fast
 	return m
 }
 
@@ -277,7 +278,7 @@ func TestManyVolumesShareOneWindow(t *testing.T) {
 
 // The copies of a dead owner never end, and an urgent rebuild may hang on a disk.
 func TestCopiesThatNeverEndBlockNoOthers(t *testing.T) {
-	var p Pace
+	var p Scheduler
 	for p.may(1, urgencyNoParity, jobResync, 1, nil) {
 		p.begin(urgencyNoParity, raid.BlocksPerRegion)
 	}

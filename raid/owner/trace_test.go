@@ -18,24 +18,24 @@ import (
 // The stories happen to a volume RS(2+1) with 4 KiB units on the disks A, B and C: in region 0, which is all they use, A holds
 // the even blocks of the volume, B the odd ones, and C the parity.
 type trace struct {
-	t        testing.TB
-	now      int64
-	v        *Volume
-	versions []*Volume
-	disks    []*raidtest.Disk
-	gone     DiskSet
-	owners   []*tracedOwner
-	tokens   uint64
-	pace     *Pace // of all owners; nil: each has its own
-	rosters  bool  // the cluster is at feature level 7
-	memory   bool  // all owners are in one process: each knows what the last one did
-	strict   bool  // reads are confirmed by the disks
-	accepted bool  // what missing disks may hold is given up when Raft's state is lost
-	scrubNs  int64 // Config's, as is:
-	scrub    ScrubStatus
-	floor    Floor
-	distance func(DiskID) Distance
-	want     map[int]byte // by block: what the last acknowledged write left there
+	t         testing.TB
+	now       int64
+	v         *Volume
+	versions  []*Volume
+	disks     []*raidtest.Disk
+	gone      DiskSet
+	owners    []*tracedOwner
+	tokens    uint64
+	scheduler *Scheduler // of all owners; nil: each has its own
+	rosters   bool       // the cluster is at feature level 7
+	memory    bool       // all owners are in one process: each knows what the last one did
+	strict    bool       // reads are confirmed by the disks
+	accepted  bool       // what missing disks may hold is given up when Raft's state is lost
+	scrubNs   int64      // Config's, as is:
+	scrub     ScrubStatus
+	floor     Floor
+	distance  func(DiskID) Distance
+	want      map[int]byte // by block: what the last acknowledged write left there
 }
 
 const (
@@ -107,7 +107,7 @@ func (tr *trace) takeover() *tracedOwner {
 	v.Ver++
 	tr.set(v)
 	w := &tracedOwner{tr: tr, seen: len(tr.versions), wires: map[DiskID]*wire{}, done: map[uint64]Completion{}}
-	cfg := Config{Node: v.Owner, Seed: uint64(v.Epoch), CacheBytes: 1 << 18, Pace: tr.pace, Strict: tr.strict,
+	cfg := Config{Node: v.Owner, Seed: uint64(v.Epoch), CacheBytes: 1 << 18, Scheduler: tr.scheduler, Strict: tr.strict,
 		ScrubNs: tr.scrubNs, Scrub: tr.scrub, Written: written, Distance: tr.distance}
 	if n := len(tr.owners); tr.memory && n > 0 {
 		cfg.Missed = tr.owners[n-1].o.Missed()

@@ -71,8 +71,8 @@ func (fr *Front) Begin(sent bool) []SANFrame {
 	if fr.cache.stale {
 		fr.cache.divide(fr)
 	}
-	fr.pace.Fast, fr.pace.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped
-	fr.pace.Priority = fr.Known.Priority
+	fr.scheduler.Fast, fr.scheduler.Stopped = fr.Known.FastMoves, fr.Known.MovesStopped
+	fr.scheduler.Priority = fr.Known.Priority
 	d := &fr.doubt
 	if !d.asked || fr.InDoubt() {
 		return nil

@@ -86,13 +86,13 @@ type Front struct {
 	Schedule  Schedule
 	Mapped    *mapped.Node
 
-	cfg    Config
-	now    int64
-	lease  *lease.Record
-	vols   []*Volume          // sorted by id
-	slots  slotTable[*Volume] // the same by slot
-	blocks raid.Blocks        // pool for the blocks that the owners write
-	pace   owner.Pace         // paces the copying of all owners
+	cfg       Config
+	now       int64
+	lease     *lease.Record
+	vols      []*Volume          // sorted by id
+	slots     slotTable[*Volume] // the same by slot
+	blocks    raid.Blocks        // pool for the blocks that the owners write
+	scheduler owner.Scheduler    // schedules the copying of all owners
 
 	tokens   tokenTable
 	tx       txQueue
@@ -107,7 +107,7 @@ func New(cfg Config, record *lease.Record) *Front {
 	fr := &Front{cfg: cfg, lease: record}
 	fr.Clients.vols, fr.Schedule.fr = &fr.slots, fr
 	fr.Mapped = mapped.NewNode(mapped.Config{ID: cfg.Node, Cluster: cfg.Cluster, Known: &fr.Known.Known,
-		Wants: &fr.Wants.Wants, Lease: record, Backups: &fr.Copies, Pace: &fr.pace, Lend: cfg.Lend,
+		Wants: &fr.Wants.Wants, Lease: record, Backups: &fr.Copies, Scheduler: &fr.scheduler, Lend: cfg.Lend,
 		MovedBlocks: &fr.Stats.MovedBlocks})
 	return fr
 }
@@ -171,5 +171,5 @@ func (fr *Front) index(id raid.VolumeID) (int, bool) {
 // FreeBlocks returns the free list that all owners share.
 func (fr *Front) FreeBlocks() *raid.Blocks { return &fr.blocks }
 
-// Pace returns what the node's owners share.
-func (fr *Front) Pace() *owner.Pace { return &fr.pace }
+// Scheduler returns what the node's owners share.
+func (fr *Front) Scheduler() *owner.Scheduler { return &fr.scheduler }

@@ -165,10 +165,10 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
 	fr.Schedule.noteTakeover()
-	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Pace, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.pace,
+	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Scheduler, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.scheduler,
 		writtenBy
 	v.strict = cfg.Strict
-	fr.pace.Classes.Of = fr.Known.classOf
+	fr.scheduler.Classes.Of = fr.Known.classOf
 	v.Start(owner.New(cfg, v.Conf.Data, fr.now))
 	fr.cache.stale = true
 	v.early, v.opened, v.announcements = nil, false, announced{repeatedNs: v.announcements.repeatedNs,

@@ -83,11 +83,11 @@ func TestALogHangsWhenNoWriteEnds(t *testing.T) {
 	if g.Hangs(second + logHangsNs) {
 		t.Error("the log counts as hung although a write has completed")
 	}
-	if !g.Hangs(5*second+logHangsNs) || !g.Slow(5*second+logHangsNs) {
+	if !g.Hangs(5*second+logHangsNs) || !g.MayHang(5*second+logHangsNs) {
 		t.Error("the log does not count as hung although a write is stuck")
 	}
 	g.Ended(20*second, 2)
-	if g.Hangs(90*second) || g.Slow(90*second) {
+	if g.Hangs(90*second) || g.MayHang(90*second) {
 		t.Error("an idle log counts as hung or slow")
 	}
 }

@@ -14,12 +14,16 @@ import (
 // than a takeover.
 const logHangsNs = 5 * second
 
+// logSlowNs defines a slow log. With such writes a failover takes several seconds, and a few
+// commands in a row exceed their timeout.
+const logSlowNs = second / 5
+
 // Log tracks the writes of the Raft log in flight.
 type Log struct {
-	last    uint64 // the newest write
-	sinceNs int64  // when the last write ended or the first one began; 0: none in flight
-	slowNs  int64  // when a write last took longer than half of logHangsNs
-	triedNs int64  // see TryLogs
+	last      uint64 // the newest write
+	sinceNs   int64  // when the last write ended or the first one began; 0: none in flight
+	stalledNs int64  // when a write last took longer than half of logHangsNs
+	triedNs   int64  // see TryLogs
 
 	tookNs  [4]int64 // the last writes, newest first
 	endedNs int64    // when the newest ended
@@ -30,6 +34,9 @@ type LogTimes struct {
 	LastNs  int64 `json:"last_ns,omitempty"`  // the last one, or the one in flight if that takes longer
 	LeastNs int64 `json:"least_ns,omitempty"` // the fastest of the last few; 0: none was recent
 }
+
+// Slow reports whether all recent writes were slow.
+func (t LogTimes) Slow() bool { return t.LeastNs >= logSlowNs }
 
 // logTimesLifeNs is how long a write counts as recent. A stable cluster writes nothing.
 const logTimesLifeNs = 300 * second
@@ -46,9 +53,9 @@ func (g *Log) Times(nowNs int64) LogTimes {
 	return t
 }
 
-// SlowWriteEnded reports whether the last write has taken at least tookNs, and ended after afterNs.
-func (g *Log) SlowWriteEnded(tookNs, afterNs int64) bool {
-	return g.tookNs[0] >= tookNs && g.endedNs > afterNs
+// SlowWriteEnded reports whether the last write was slow, and ended after afterNs.
+func (g *Log) SlowWriteEnded(afterNs int64) bool {
+	return g.tookNs[0] >= logSlowNs && g.endedNs > afterNs
 }
 
 // Begun takes the writes that begin now.
@@ -74,13 +81,13 @@ func (g *Log) Ended(nowNs int64, seq uint64) {
 	}
 }
 
-// Slow reports whether other nodes should not rely on this log. It stays true for a while, as the
-// cause may come and go.
-func (g *Log) Slow(nowNs int64) bool {
+// MayHang reports whether other nodes should not rely on this log. It stays true for a while, as
+// the cause may come and go.
+func (g *Log) MayHang(nowNs int64) bool {
 	if g.sinceNs != 0 && nowNs-g.sinceNs >= logHangsNs/2 {
-		g.slowNs = nowNs
+		g.stalledNs = nowNs
 	}
-	return g.slowNs != 0 && nowNs-g.slowNs < 2*logHangsNs
+	return g.stalledNs != 0 && nowNs-g.stalledNs < 2*logHangsNs
 }
 
 // Hangs reports whether the node should give up leadership and volumes if other nodes can take them

@@ -18,14 +18,14 @@ func TestLogTimes(t *testing.T) {
 	var g Log
 	g.slowWrites()
 	g.Begun(10*second, nil)
-	if !g.SlowWriteEnded(2*second, 9*second) || g.SlowWriteEnded(3*second, 0) || g.SlowWriteEnded(0, 10*second) {
+	if !g.SlowWriteEnded(9*second) || new(Log).SlowWriteEnded(-1) || g.SlowWriteEnded(10*second) {
 		t.Errorf("the last write is misjudged: %+v", g)
 	}
 	g.Begun(11*second, []consensus.StorageWrite{{Seq: 2}})
 	if got := g.Times(14 * second); got != (LogTimes{LastNs: 3 * second, LeastNs: 2 * second}) {
 		t.Errorf("during a write: %+v", got)
 	}
-	if g.Slow(12*second) || new(Log).Slow(second) {
+	if g.MayHang(12*second) || new(Log).MayHang(second) {
 		t.Error("a log counts as slow too early")
 	}
 }

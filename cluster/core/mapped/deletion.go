@@ -8,7 +8,7 @@ import (
 // stepBlocks is what a step of a deletion or a sweep counts in the node's throttle.
 const stepBlocks = 128
 
-// beginStep is Pace.BeginStep. Freeing space does not yield to hosts who wait for that space.
+// beginStep is Scheduler.BeginStep. Freeing space does not yield to hosts who wait for that space.
 func (v *Volume) beginStep(job owner.Job) (end func(nowNs int64), ok bool) {
 	m := v.Map
 	awaited := m.short() || v.node.now < m.reclaim.awaitedUntilNs
@@ -16,7 +16,7 @@ func (v *Volume) beginStep(job owner.Job) (end func(nowNs int64), ok bool) {
 	if (job == owner.ReclaimJob && awaited) || loadsTable || rule.Off("DELETE_PAUSE") {
 		return func(int64) {}, true
 	}
-	return v.node.Pace.BeginStep(v.node.now, job, stepBlocks)
+	return v.node.Scheduler.BeginStep(v.node.now, job, stepBlocks)
 }
 
 // continueDeletion starts the next step as soon as the previous one has committed, because deletion

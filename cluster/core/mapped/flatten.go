@@ -101,7 +101,7 @@ func (f *Flattener) step() {
 		}
 	default:
 		for f.jobs < flattenJobs && !f.cond.Paused && !f.starved() && !v.Owner.Crowded() {
-			end, ok := f.node.Pace.BeginTransfer(f.node.now, flattenStepBlocks)
+			end, ok := f.node.Scheduler.BeginTransfer(f.node.now, flattenStepBlocks)
 			if !ok {
 				return
 			}

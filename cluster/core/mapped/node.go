@@ -25,12 +25,12 @@ type Config struct {
 	ID      raid.NodeID
 	Cluster membership.UUID
 
-	Known   *Known // only read here
-	Wants   *Wants // only added to here
-	Lease   *lease.Record
-	Backups Backups
-	Pace    *owner.Pace                // throttles all background work
-	Lend    func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
+	Known     *Known // only read here
+	Wants     *Wants // only added to here
+	Lease     *lease.Record
+	Backups   Backups
+	Scheduler *owner.Scheduler           // throttles all background work
+	Lend      func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
 
 	MovedBlocks *uint64 // counts the blocks that sweeps have moved
 }

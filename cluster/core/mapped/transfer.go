@@ -169,7 +169,7 @@ func (c *snapshotCall) piece(t *wire.TransferRequest) {
 		c.end(nil, blockmap.ErrBusy)
 		return
 	}
-	endStep, ok := c.node.Pace.BeginTransfer(c.node.now, int((size+raid.BlockBytes-1)/raid.BlockBytes))
+	endStep, ok := c.node.Scheduler.BeginTransfer(c.node.now, int((size+raid.BlockBytes-1)/raid.BlockBytes))
 	if !ok {
 		c.end(nil, blockmap.ErrBusy)
 		return

@@ -12,16 +12,16 @@ type Filling struct {
 	Disk     raid.DiskID `json:"disk"`
 	DoneMiB  int         `json:"done_mib"`
 	TotalMiB int         `json:"total_mib"`
-	LeftNs   int64       `json:"left_ns,omitempty"` // at the pace of the last minute; 0: not known yet
+	LeftNs   int64       `json:"left_ns,omitempty"` // at the rate of the last minute; 0: not known yet
 }
 
-// paceNs is the least time over which a pace is measured; the longest is twice that.
-const paceNs = 30e9
+// fillRateNs is the least time over which a rate is measured; the longest is twice that.
+const fillRateNs = 30e9
 
-// Paces measures how fast disks are filled, also while no operator looks.
-type Paces struct {
+// FillRates measures how fast disks are filled, also while no operator looks.
+type FillRates struct {
 	done    map[fill]int // MiB at the last step
-	streams map[fillStream]*pace
+	streams map[fillStream]*fillRate
 }
 
 // fillStream is what one node copies to one disk. Nodes copy in parallel, each at its own speed,
@@ -36,19 +36,19 @@ type fill struct {
 	disk   raid.DiskID
 }
 
-type pace struct {
+type fillRate struct {
 	copied    int // MiB since this node has watched
-	from, mid paceMark
+	from, mid fillRateMark
 }
 
-type paceMark struct {
+type fillRateMark struct {
 	atNs   int64
 	copied int
 }
 
 // Step takes the present resyncs, about once a second.
-func (p *Paces) Step(nowNs int64, volumes []VolumeStatus) {
-	done, streams := map[fill]int{}, map[fillStream]*pace{}
+func (p *FillRates) Step(nowNs int64, volumes []VolumeStatus) {
+	done, streams := map[fill]int{}, map[fillStream]*fillRate{}
 	for i := range volumes {
 		v := &volumes[i]
 		for _, r := range v.Resync {
@@ -57,7 +57,7 @@ func (p *Paces) Step(nowNs int64, volumes []VolumeStatus) {
 			if m == nil {
 				m = p.streams[stream]
 				if m == nil {
-					m = &pace{from: paceMark{atNs: nowNs}, mid: paceMark{atNs: nowNs}}
+					m = &fillRate{from: fillRateMark{atNs: nowNs}, mid: fillRateMark{atNs: nowNs}}
 				}
 				streams[stream] = m
 			}
@@ -72,15 +72,15 @@ func (p *Paces) Step(nowNs int64, volumes []VolumeStatus) {
 		}
 	}
 	for _, m := range streams {
-		if nowNs-m.mid.atNs >= paceNs {
-			m.from, m.mid = m.mid, paceMark{nowNs, m.copied}
+		if nowNs-m.mid.atNs >= fillRateNs {
+			m.from, m.mid = m.mid, fillRateMark{nowNs, m.copied}
 		}
 	}
 	p.done, p.streams = done, streams
 }
 
 // Fillings returns the disks that are being filled, sorted, each with the time that is left.
-func (p *Paces) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
+func (p *FillRates) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
 	out, leftMiB := []Filling{}, map[fillStream]int{}
 	for i := range volumes {
 		for _, r := range volumes[i].Resync {
@@ -103,7 +103,7 @@ func (p *Paces) Fillings(nowNs int64, volumes []VolumeStatus) []Filling {
 // leftNs estimates when the slowest stream to a disk will end. Streams that end earlier may or may
 // not leave their speed to the others, depending on whether the disk or the nodes are the limit.
 // The estimate is the geometric mean of both cases.
-func (p *Paces) leftNs(nowNs int64, f *Filling, leftMiB map[fillStream]int) int64 {
+func (p *FillRates) leftNs(nowNs int64, f *Filling, leftMiB map[fillStream]int) int64 {
 	var speeds []float64 // MiB per ns
 	slowestNs := 0.0
 	for stream, mib := range leftMiB {

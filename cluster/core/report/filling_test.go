@@ -8,7 +8,7 @@ import (
 
 // Two volumes resync to the disk one after the other, first at 10 MiB/s and then at 20 MiB/s.
 func TestTimeLeftOfADisk(t *testing.T) {
-	var p Paces
+	var p FillRates
 	const size = 2000
 	for second := 0; ; second++ {
 		done := 10 * second
@@ -45,7 +45,7 @@ func TestTimeLeftOfADisk(t *testing.T) {
 // Two nodes fill a disk after 20 s of planning. One of them has busy hosts, and is three times
 // slower.
 func TestTimeLeftFollowsTheSlowestNode(t *testing.T) {
-	var p Paces
+	var p FillRates
 	const size, planning = 3000, 20
 	for second := range planning + size/10 {
 		copying := max(second-planning, 0)

@@ -98,7 +98,7 @@ var moveTexts = map[string]string{
 }
 
 // busyMiBPerSecond is assumed until a speed has been measured: a quarter of the rate of a hard
-// disk, which is what a node copies beside saturating hosts (owner.Pace).
+// disk, which is what a node copies beside saturating hosts (owner.Scheduler).
 const busyMiBPerSecond = 40
 
 // UnderLoadNs returns how long one node takes to move shards while its hosts are busy.

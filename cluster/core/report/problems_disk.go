@@ -280,7 +280,7 @@ func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
 		return
 	}
 	s.add(key, "check the disk (smartctl -a shows its errors); "+exchange,
-		"%s. Volumes still wait for it, because without it no other disk could fail", what)
+		"%s. Volumes that need it to tolerate another failure still wait for it, unless it stalls their writes", what)
 }
 
 func micros(us uint32) string {

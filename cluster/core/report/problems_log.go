@@ -7,9 +7,6 @@ import (
 	"clade/raid"
 )
 
-// slowLogNs is the time for a write to the Raft log at which a failover takes several seconds.
-const slowLogNs = 200e6
-
 const slowLogAdvice = "look for other users of the disks that hold the data directories (iostat -x), " +
 	"raise the limits of these disks, or move the directories to faster ones"
 
@@ -50,7 +47,7 @@ func (w *View) logWrites(out *Status) {
 			log = w.heard(x.ID).Load.Log
 		}
 		x.LogWriteNs = log.LastNs
-		if log.LeastNs >= slowLogNs {
+		if log.Slow() {
 			slow = append(slow, latencyText(log.LeastNs)+" on "+x.Name)
 		}
 	}

@@ -21,7 +21,7 @@ type MoveWatch struct {
 
 // speed is how much a move had done at two times, the first of which is half a minute to a minute
 // ago.
-type speed struct{ from, mid paceMark }
+type speed struct{ from, mid fillRateMark }
 
 // speedLeastNs is the least time over which a speed is reported: migrations begin with a pause.
 const speedLeastNs = 2e9
@@ -59,12 +59,12 @@ func (t *MoveWatch) measure(nowNs int64, moves []Move) {
 	speeds := map[string]*speed{}
 	for i := range moves {
 		m := &moves[i]
-		x, now := t.speeds[m.What], paceMark{nowNs, int(m.DoneMiB)}
+		x, now := t.speeds[m.What], fillRateMark{nowNs, int(m.DoneMiB)}
 		if x == nil || m.Waits != "" || now.copied < x.mid.copied {
 			x = &speed{now, now}
 		}
 		speeds[m.What] = x
-		if nowNs-x.mid.atNs >= paceNs {
+		if nowNs-x.mid.atNs >= fillRateNs {
 			x.from, x.mid = x.mid, now
 		}
 		if took := nowNs - x.from.atNs; took >= speedLeastNs && now.copied > x.from.copied {

@@ -21,13 +21,13 @@ type Heartbeat struct {
 	Peers   []raid.NodeID   // connected peers: they can relay messages to it (B: L2)
 	Volumes []VolumeReport  // sorted by volume; see Sync
 	Sync    ReportSync      `json:",omitzero"`
-	NoSpace []NoSpaceReport `json:"NoRoom,omitempty"` // volumes that cannot grow because a disk of the node refuses
-	Notes   []DiskNote      `json:",omitempty"`       // about the node's own disks
-	Apart   bool            `json:",omitempty"`       // it is in one of two rooms, and hears no node of the other
-	LogSlow bool            `json:",omitempty"`       // its Raft log takes seconds for a write, or longer
-	Space   *DirSpace       `json:"Room,omitempty"`   // for its own files, if that is little
-	WallMs  int64           `json:",omitempty"`       // its wall clock, since 1970; 0: unknown
-	Release string          `json:",omitempty"`       // Options.Release; for people
+	NoSpace []NoSpaceReport `json:"NoRoom,omitempty"`  // volumes that cannot grow because a disk of the node refuses
+	Notes   []DiskNote      `json:",omitempty"`        // about the node's own disks
+	Apart   bool            `json:",omitempty"`        // it is in one of two rooms, and hears no node of the other
+	LogHung bool            `json:"LogSlow,omitempty"` // its Raft log takes seconds for a write, or longer
+	Space   *DirSpace       `json:"Room,omitempty"`    // for its own files, if that is little
+	WallMs  int64           `json:",omitempty"`        // its wall clock, since 1970; 0: unknown
+	Release string          `json:",omitempty"`        // Options.Release; for people
 
 	Settings *Settings    `json:",omitempty"` // nil: its release does not report them
 	Links    []LinkReport `json:",omitempty"` // bad connections to other nodes
@@ -165,7 +165,7 @@ type DiskNote struct {
 	Err  string `json:",omitempty"` // why the node cannot use it
 	Do   string `json:",omitempty"` // and what to do
 	Cut  bool   `json:",omitempty"` // its cable, controller or power may be the cause
-	Pace
+	WriteLatency
 	OthersUs uint32 `json:",omitempty"` // if the disk is slow: how long other disks take for a write
 	LeftOut  bool   `json:",omitempty"` // volumes do not use it
 
@@ -193,10 +193,10 @@ type DiskSpace struct {
 // PiecesMax bounds DiskNote.Pieces. Where there are more, new volumes are not checked against them.
 const PiecesMax = 64
 
-// Pace is how fast a disk writes.
-type Pace struct {
-	NowUs   uint32 `json:",omitempty"` // how long a durable write takes now; 0: too few writes to tell
-	UsualUs uint32 `json:",omitempty"` // how long it usually takes; 0: not known yet
+// WriteLatency is how fast a disk writes.
+type WriteLatency struct {
+	NowUs   uint32 `json:",omitempty"` // how long a durable write takes now; 0: not known yet
+	UsualUs uint32 `json:",omitempty"` // how long it takes at best; 0: not known yet
 }
 
 // ClientReport tells the other nodes of a client, so that the volume's next owner knows it.

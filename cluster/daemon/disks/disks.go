@@ -115,9 +115,7 @@ type Manager struct {
 	bell   link.Source    // an eventfd that wakes the core when the kernel has ended an asynchronous read or write of a disk; FD -1: none
 	wg     sync.WaitGroup // probes, recoveries, runners and syncers
 
-	pacedNs int64 // when the speed of the disks was last measured
 	notedNs int64 // when the cluster was last told about the disks
-	triedNs int64 // when disks that volumes do not use, because they were slow, last had to write something
 
 	// closed signals, for each path, that the node has released the lock on its previous device.
 	// An entry outlives the path's local, because a removed disk is forgotten before it is closed.
@@ -443,14 +441,7 @@ func (m *Manager) Tick(now int64) {
 		m.notedNs = now
 		m.noteDisks(now)
 	}
-	if now-m.triedNs >= paceTryNs {
-		m.triedNs = now
-		for _, s := range m.byID {
-			if s.use.leftOut {
-				s.runner.TryWrite()
-			}
-		}
-	}
+	m.judgeDisks(now)
 }
 
 // Enqueue hands requests to the runners, keeping the order of each disk's. It returns whether another goroutine has become ready to run.

@@ -1,20 +1,24 @@
 package disks
 
 import (
-	"time"
-
 	"clade/cluster/core/diskpolicy"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/health"
 )
 
-const (
-	// paceWindowNs is how often the node judges the speed of its disks.
-	paceWindowNs = int64(5 * time.Second)
-	// paceTryNs is how often a disk that volumes do not use writes something, to show whether it has recovered.
-	paceTryNs = int64(250 * time.Millisecond)
-)
+// judgeDisks passes the disks' measurements to the node. Call it in the core's goroutine.
+func (m *Manager) judgeDisks(now int64) {
+	samples := map[raid.DiskID]health.Sample{}
+	for id, x := range m.byID {
+		samples[id] = x.runner.TakeSample(now)
+	}
+	for _, id := range m.opt.Node.JudgeDisks(now, samples) {
+		m.byID[id].runner.TryWrite()
+	}
+}
 
 // noteDisks reports this node's disks to the cluster, and makes volumes do without slow ones. Call it in the core's goroutine.
 func (m *Manager) noteDisks(now int64) {
@@ -47,21 +51,14 @@ func (m *Manager) noteDisks(now int64) {
 		}
 	}
 	m.opt.Node.DiskNotes(notes)
-	if now-m.pacedNs < paceWindowNs {
-		return
-	}
-	m.pacedNs = now
-	us := map[raid.DiskID]uint32{}
 	for id, x := range m.byID {
-		us[id] = x.runner.Pace()
-	}
-	out := m.opt.Node.DiskPace(now, us)
-	for id, x := range m.byID {
+		note := report.NoteOn(notes, id)
+		leftOut := note != nil && note.LeftOut
 		switch {
-		case out.Has(id) && !x.use.leftOut:
+		case leftOut && !x.use.leftOut:
 			x.use.leftOut = true
 			m.tell(id, false, nil, "it is slow: volumes continue without it")
-		case !out.Has(id) && x.use.leftOut && !x.use.full:
+		case !leftOut && x.use.leftOut && !x.use.full:
 			if has, ok := x.runner.Holdings(); ok {
 				x.use.leftOut = false
 				m.tell(id, true, has, "it is used again")

@@ -8,6 +8,7 @@ package runner
 import (
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/local/clock"
@@ -79,7 +80,8 @@ type Disk struct {
 	jobs chan *store.SyncJob // its capacity exceeds the number of jobs that can exist at once
 	done chan struct{}
 
-	pace pace
+	load     store.Load  // guarded by mu
+	advanced atomic.Bool // a call of the disk has returned since the last sample
 }
 
 // asyncJob is the job that the kernel executes asynchronously, if there is one.
@@ -254,11 +256,7 @@ func (w *Disk) end(job *store.SyncJob, err error, beganNs int64, post func(*Even
 	now := clock.NearBootNs()
 	w.disk.Tick(now)
 	if !job.Applies() {
-		took := now - beganNs
-		w.Stats.synced(took)
-		if job.Group() {
-			w.pace.add(job.ServiceNs(took))
-		}
+		w.Stats.synced(now - beganNs)
 	}
 	if job.Group() && w.disk.HardDisk() {
 		w.delay.ended(clock.BootNs(), job.Blocks(), w.disk.WaitingBlocks())
@@ -432,7 +430,7 @@ func (w *Disk) ended(job *store.SyncJob, err error, beganNs int64) (mine *store.
 func (w *Disk) background(now int64) (more bool, job *store.SyncJob) {
 	more, job, _ = w.disk.BeginBackground(now) // errors that matter are final: Failed returns them
 	w.look.lastNs = now
-	w.pace.publish(w.disk.Load())
+	w.publish(w.disk.Load())
 	if job != nil {
 		w.syncing++
 	}
@@ -558,6 +556,7 @@ func (w *Disk) step(reqs []raid.DiskRequest, post func(*Event)) {
 
 // reply passes replies to the core. The caller holds own, so they stay in order.
 func (w *Disk) reply(replies []raid.DiskReply, post func(*Event)) {
+	w.advanced.Store(true)
 	select {
 	case w.event = <-w.used:
 		w.disk.Reuse(w.event.Replies)

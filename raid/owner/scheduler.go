@@ -7,15 +7,15 @@ import (
 	"clade/raid"
 )
 
-// Pace schedules the background work of one node: rebuilds, migrations, and the jobs of
-// pace_jobs.go. Its owners share it, as they share CPUs and disks. One goroutine calls it.
+// Scheduler schedules the background work of one node: rebuilds, migrations, and the jobs of
+// scheduler_jobs.go. Its owners share it, as they share CPUs and disks. One goroutine calls it.
 // The zero value is ready for use.
 //
 // While any node has hosts, copying runs in cycles. Copies start during a burst, and when the last
 // one has ended there is a rest. The throttle compares how hosts fare with and without copies in
 // flight, and sets the share of the bursts and the number of regions in flight. Without hosts there
 // are no rests.
-type Pace struct {
+type Scheduler struct {
 	Priority raid.RebuildPriority
 	Fast     bool // migrations are not throttled
 	Stopped  bool // no copying to another layout begins. Other migrations are rolled back instead
@@ -81,7 +81,7 @@ const (
 )
 
 // advance lets time pass, and moves the cycle on.
-func (p *Pace) advance(nowNs int64) {
+func (p *Scheduler) advance(nowNs int64) {
 	if nowNs <= p.nowNs {
 		return
 	}
@@ -97,7 +97,7 @@ func (p *Pace) advance(nowNs int64) {
 	p.stepCycle()
 }
 
-func (p *Pace) stepCycle() {
+func (p *Scheduler) stepCycle() {
 	switch c := &p.cycle; {
 	case c.burstEndNs == 0:
 	case p.nowNs >= p.hostUntilNs, p.flight.blocks == 0 && p.nowNs >= slices.Max(p.wantedNs[:])+workOverNs:
@@ -114,7 +114,7 @@ func (p *Pace) stepCycle() {
 	}
 }
 
-func (p *Pace) beginCycle() {
+func (p *Scheduler) beginCycle() {
 	p.cycle = cycle{beganNs: p.nowNs, burstEndNs: p.nowNs + p.throttle.burstNs()}
 }
 
@@ -126,7 +126,7 @@ type hostActivity struct {
 	streak int   // requests since the last pause
 
 	disks   raid.DiskSet // of the volume
-	notedNs int64        // when Pace.Classes was last told of them
+	notedNs int64        // when Scheduler.Classes was last told of them
 }
 
 const (
@@ -135,7 +135,7 @@ const (
 )
 
 // admitted notes that a request of a host has arrived.
-func (a *hostActivity) admitted(nowNs int64, p *Pace) {
+func (a *hostActivity) admitted(nowNs int64, p *Scheduler) {
 	if nowNs-a.lastNs >= hostPauseNs {
 		a.streak = 0
 	}
@@ -151,39 +151,39 @@ func (a *hostActivity) admitted(nowNs int64, p *Pace) {
 }
 
 // served notes that a request that arrived at sinceNs has been executed.
-func (a *hostActivity) served(sinceNs int64, p *Pace) {
+func (a *hostActivity) served(sinceNs int64, p *Scheduler) {
 	a.lastNs = max(a.lastNs, p.nowNs)
 	p.served(sinceNs)
 }
 
 // noteWaitingHosts keeps an active host present while slow disks hold all of its requests.
 func (q *queue) noteWaitingHosts(nowNs int64) {
-	if q.hosts.streak < hostStreak || q.pace.hostUntilNs-nowNs > hostsPresentNs/2 {
+	if q.hosts.streak < hostStreak || q.scheduler.hostUntilNs-nowNs > hostsPresentNs/2 {
 		return
 	}
 	ofHost := func(list []*request) bool { return slices.ContainsFunc(list, func(r *request) bool { return r.host }) }
 	committing := slices.ContainsFunc(q.batches, func(b *batch) bool { return ofHost(b.reqs) })
 	if committing || ofHost(q.writes) || ofHost(q.reads) {
-		q.pace.admitted(nowNs)
-		q.pace.Classes.note(nowNs, q.hosts.disks)
+		q.scheduler.admitted(nowNs)
+		q.scheduler.Classes.note(nowNs, q.hosts.disks)
 	}
 }
 
 // admitted notes that a request of an active host has arrived.
-func (p *Pace) admitted(nowNs int64) {
+func (p *Scheduler) admitted(nowNs int64) {
 	p.advance(nowNs)
 	p.hostUntilNs = nowNs + hostsPresentNs
 }
 
 // served notes that a request that arrived at sinceNs has been executed.
-func (p *Pace) served(sinceNs int64) {
+func (p *Scheduler) served(sinceNs int64) {
 	if p.cycle.burstEndNs != 0 {
 		p.throttle.observe(p.nowNs-sinceNs, p.flight.blocks > 0, sinceNs < p.flight.emptyNs)
 	}
 }
 
 // readDegraded notes that a row was reconstructed for a read.
-func (p *Pace) readDegraded() {
+func (p *Scheduler) readDegraded() {
 	if p.cycle.burstEndNs != 0 {
 		p.throttle.degradedReads++
 	}
@@ -192,7 +192,7 @@ func (p *Pace) readDegraded() {
 // may reports whether a copy may begin, for work that has left regions to go in a volume on the
 // given disks. Call it only when there is something to copy, because asking holds back less urgent
 // work.
-func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int, disks raid.DiskSet) bool {
+func (p *Scheduler) may(nowNs int64, u urgency, kind jobKind, left int, disks raid.DiskSet) bool {
 	p.advance(nowNs)
 	p.wantedNs[u] = p.nowNs + wantedForNs
 	window := regionsInFlightMax
@@ -215,7 +215,7 @@ func (p *Pace) may(nowNs int64, u urgency, kind jobKind, left int, disks raid.Di
 
 // throttledWindow returns how many regions may be in flight beside active hosts; 0: it is time for
 // a rest. It starts a cycle if none is running.
-func (p *Pace) throttledWindow() int {
+func (p *Scheduler) throttledWindow() int {
 	if p.cycle.burstEndNs == 0 {
 		p.throttle = newThrottle(goalsOf(p.Priority))
 		p.beginCycle()
@@ -228,21 +228,21 @@ func (p *Pace) throttledWindow() int {
 
 // volumeWindow returns how many regions one volume may have in flight. Beside deep queues of hosts,
 // the configured number would get too small a share.
-func (p *Pace) volumeWindow(configured int) int { return max(configured, p.throttle.window) }
+func (p *Scheduler) volumeWindow(configured int) int { return max(configured, p.throttle.window) }
 
 // heldBack reports whether more urgent work is waiting or making progress. Work that is stuck stops
 // asking, so it does not block the rest.
-func (p *Pace) heldBack(u urgency) bool {
+func (p *Scheduler) heldBack(u urgency) bool {
 	return slices.ContainsFunc(p.wantedNs[:u], func(ns int64) bool { return p.nowNs < ns })
 }
 
 // begin notes that a copy of the given size has begun.
-func (p *Pace) begin(u urgency, blocks int) ticket {
+func (p *Scheduler) begin(u urgency, blocks int) ticket {
 	return p.flight.add(ticket{beganNs: p.nowNs, blocks: blocks, urgency: u})
 }
 
 // end notes that a copy has ended, successfully or not.
-func (p *Pace) end(nowNs int64, t ticket, succeeded bool) {
+func (p *Scheduler) end(nowNs int64, t ticket, succeeded bool) {
 	p.advance(nowNs)
 	p.flight.remove(p.nowNs, t, succeeded)
 	if p.nowNs < p.refusedNs {

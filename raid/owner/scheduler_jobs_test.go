@@ -5,8 +5,8 @@ import "testing"
 // jobShare returns the share of the time in which a job's steps run beside a host that sends one
 // request after the other. With blocks, the host's requests make no progress during a step.
 func jobShare(job Job, stepNs, requestNs int64, blocks bool) float64 {
-	var p Pace
-	q := queue{pace: &p, reads: []*request{{host: true}}}
+	var p Scheduler
+	q := queue{scheduler: &p, reads: []*request{{host: true}}}
 	var endStep func(int64)
 	var stepEndNs, sentNs, leftNs, busyNs int64
 	totalNs := max(100*stepNs, 60*second)
@@ -57,7 +57,7 @@ func TestJobsYieldToHostsAndStillAdvance(t *testing.T) {
 }
 
 func TestVolumesTakeTurnsToScrub(t *testing.T) {
-	var p Pace
+	var p Scheduler
 	end, _ := p.beginScrub(second, 0)
 	_, simultaneous := p.beginScrub(second, 0)
 	end(second + ms)

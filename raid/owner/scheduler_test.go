@@ -9,11 +9,11 @@ import (
 
 // twoRegionsStale brings C to be stale with a change in each of its two regions, and back, with its Fills held. The owner does not know which blocks
 // these are.
-func twoRegionsStale(t *testing.T, p *Pace) (*trace, *tracedOwner) {
+func twoRegionsStale(t *testing.T, p *Scheduler) (*trace, *tracedOwner) {
 	tr, w := staleC(t)
 	w.write(2*BlocksPerRegion+2, 3)
 	w.kill()
-	tr.pace = p
+	tr.scheduler = p
 	w = tr.serve()
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC && is[*ReqFill](r) }
 	for i := 0; p != nil && i < 4; i++ { // fewer requests might be the checks of an idle host
@@ -43,10 +43,10 @@ func TestCopiesDoNotWaitForNobody(t *testing.T) {
 	tr.heal()
 }
 
-// TestOwnersOfANodeShareThePace: the resync of a volume without hosts observes the rest that
+// TestOwnersOfANodeShareTheScheduler: the resync of a volume without hosts observes the rest that
 // follows the copies of another volume, and continues afterwards.
-func TestOwnersOfANodeShareThePace(t *testing.T) {
-	var p Pace
+func TestOwnersOfANodeShareTheScheduler(t *testing.T) {
+	var p Scheduler
 	used, first := twoRegionsStale(t, &p)
 	unused, w := twoRegionsStale(t, &p)
 	w.held = is[*ReqRegions] // it cannot plan its copies yet
@@ -80,13 +80,13 @@ func TestOwnersOfANodeShareThePace(t *testing.T) {
 
 // TestScrubbingYieldsToResync: a volume that lacks a disk goes before one that is scrubbed, also if it comes after it on its node.
 func TestScrubbingYieldsToResync(t *testing.T) {
-	var p Pace
+	var p Scheduler
 	first, scrubbed := scrubbedTrace(t)
-	first.scrub, first.pace = ScrubStatus{}, &p
+	first.scrub, first.scheduler = ScrubStatus{}, &p
 	scrubbed.kill()
 	scrubbed = first.serve()
 	tr := newTrace21(t)
-	tr.pace, tr.now = &p, first.now
+	tr.scheduler, tr.now = &p, first.now
 	w := tr.serve()
 	w.write(0, 1)
 	tr.leaveOut(diskC, DiskSet{diskA, diskB})
@@ -117,12 +117,12 @@ func TestScrubbingYieldsToResync(t *testing.T) {
 
 // TestFewRegionsAreScrubbedAtOnce: each takes k+m MiB of memory, and a node may have hundreds of volumes. All of them get their turns.
 func TestFewRegionsAreScrubbedAtOnce(t *testing.T) {
-	var p Pace
+	var p Scheduler
 	most, volumes, owners := 0, []*trace{}, []*tracedOwner{}
 	for range 50 {
 		tr, w := scrubbedTrace(t)
 		w.kill()
-		tr.pace, tr.scrub = &p, ScrubStatus{}
+		tr.scheduler, tr.scrub = &p, ScrubStatus{}
 		w = tr.serve()
 		w.o.Scrub(tr.now)
 		since := map[uint64]int64{}

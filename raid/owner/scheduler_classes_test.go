@@ -9,7 +9,7 @@ import (
 func TestARebuildIsNotThrottledForOtherClasses(t *testing.T) {
 	classes := map[raid.DiskID]string{1: "ssd", 2: "ssd", 3: "hdd", 4: "hdd"}
 	inFlight := func(u urgency, disks ...raid.DiskID) (regions int) {
-		p := Pace{Classes: ClassActivity{Of: func(d raid.DiskID) string { return classes[d] }}}
+		p := Scheduler{Classes: ClassActivity{Of: func(d raid.DiskID) string { return classes[d] }}}
 		hosts := hostActivity{disks: raid.DiskSet{1}}
 		for range hostStreak {
 			hosts.admitted(second, &p)

@@ -13,7 +13,7 @@ type Job uint8
 
 // The kinds of background work.
 const (
-	copyJob     Job = iota // rebuilds and migrations: see Pace.may
+	copyJob     Job = iota // rebuilds and migrations: see Scheduler.may
 	TransferJob            // flattens, replication and copies of snapshots
 	ReclaimJob             // deleting snapshots, and shrinking pools
 	DefragmentJob
@@ -27,7 +27,7 @@ var jobShares = [jobCount]float64{TransferJob: 1, ReclaimJob: 0.5, DefragmentJob
 
 // BeginStep asks whether a step of a job may begin. If so, the caller calls end when the step has
 // ended; otherwise it asks again later.
-func (p *Pace) BeginStep(nowNs int64, job Job, blocks int) (end func(nowNs int64), ok bool) {
+func (p *Scheduler) BeginStep(nowNs int64, job Job, blocks int) (end func(nowNs int64), ok bool) {
 	if !p.mayStep(nowNs, job) {
 		return nil, false
 	}
@@ -36,11 +36,11 @@ func (p *Pace) BeginStep(nowNs int64, job Job, blocks int) (end func(nowNs int64
 }
 
 // BeginTransfer is BeginStep for a TransferJob.
-func (p *Pace) BeginTransfer(nowNs int64, blocks int) (end func(nowNs int64), ok bool) {
+func (p *Scheduler) BeginTransfer(nowNs int64, blocks int) (end func(nowNs int64), ok bool) {
 	return p.BeginStep(nowNs, TransferJob, blocks)
 }
 
-func (p *Pace) mayStep(nowNs int64, job Job) bool {
+func (p *Scheduler) mayStep(nowNs int64, job Job) bool {
 	p.advance(nowNs)
 	p.wantedNs[urgencyRoutine] = p.nowNs + wantedForNs
 	if p.nowNs >= p.hostUntilNs {
@@ -52,7 +52,7 @@ func (p *Pace) mayStep(nowNs int64, job Job) bool {
 }
 
 // mayScrub reports whether no rebuild needs the disks.
-func (p *Pace) mayScrub(nowNs int64) bool {
+func (p *Scheduler) mayScrub(nowNs int64) bool {
 	p.advance(nowNs)
 	rebuilding := slices.ContainsFunc(p.flight.tickets, func(t ticket) bool { return t.urgency != urgencyRoutine })
 	return !rebuilding && !p.heldBack(urgencyRoutine)
@@ -60,7 +60,7 @@ func (p *Pace) mayScrub(nowNs int64) bool {
 
 // beginScrub is BeginStep for a region of a volume that was last scrubbed at lastNs. Volumes take
 // turns, one region at a time, because the regions of hundreds would fill the node's memory.
-func (p *Pace) beginScrub(nowNs, lastNs int64) (end func(nowNs int64), ok bool) {
+func (p *Scheduler) beginScrub(nowNs, lastNs int64) (end func(nowNs int64), ok bool) {
 	if !p.nextScrub.grants(nowNs, lastNs, p.mayStep(nowNs, scrubJob) && p.flight.jobBlocks[scrubJob] == 0) {
 		return nil, false
 	}

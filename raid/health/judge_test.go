@@ -1,0 +1,105 @@
+package health
+
+import (
+	"testing"
+
+	"clade/raid"
+)
+
+var (
+	fastPeers = raid.DiskSpeed{WriteNs: ms / 2, ServiceNs: ms / 10}
+	small     = Work{Requests: 1, Bytes: 8 << 10}
+)
+
+// rig is a disk that writes constantly.
+type rig struct {
+	Judge
+	meter   Meter
+	clockNs int64
+	hard    bool
+}
+
+// run makes equal writes for at least totalNs, and returns the worst verdict.
+func (r *rig) run(totalNs, writeNs int64, w Work, peers raid.DiskSpeed) (worst raid.DiskVerdict) {
+	for endNs := r.clockNs + totalNs; r.clockNs < endNs; {
+		r.meter.Begin(r.clockNs, w, r.hard)
+		for range writeNs / ms {
+			r.clockNs += ms
+			if r.clockNs%(50*ms) == 0 {
+				r.Step(r.clockNs, r.meter.Take(r.clockNs), peers)
+				worst = max(worst, r.Verdict)
+			}
+		}
+		r.meter.End(r.clockNs)
+	}
+	return worst
+}
+
+func TestVerdicts(t *testing.T) {
+	large, capped := Work{Requests: 1, Bytes: 8 << 20}, raid.DiskSpeed{WriteNs: 10 * ms, ServiceNs: 10 * ms}
+	for name, c := range map[string]struct {
+		firstMs, thenMs int64
+		work            Work
+		peers           raid.DiskSpeed
+		hard            bool
+		want            raid.DiskVerdict
+	}{
+		"has become slow":       {1, 30, small, fastPeers, false, raid.DiskSlow},
+		"was always slow":       {70, 70, small, fastPeers, false, raid.DiskSlow},
+		"another kind of disk":  {8, 40, small, fastPeers, false, raid.DiskWorking},
+		"no peers":              {1, 90, small, raid.DiskSpeed{}, false, raid.DiskWorking},
+		"at 80 IOPS":            {1, 400, Work{Requests: 32}, fastPeers, false, raid.DiskWorking},
+		"at 10 MB/s":            {1, 830, large, fastPeers, false, raid.DiskWorking},
+		"busier than its peers": {1, 7000, large, capped, false, raid.DiskWorking},
+		"all are slow":          {1, 5000, small, raid.DiskSpeed{WriteNs: 2 * second}, false, raid.DiskWorking},
+		"hangs":                 {1, 1100, small, fastPeers, false, raid.DiskHung},
+		"hangs after slowness":  {600, 2000, large, fastPeers, false, raid.DiskHung},
+		"a hard disk pauses":    {8, 3500, small, capped, true, raid.DiskWorking},
+		"a hard disk hangs":     {8, 4100, small, capped, true, raid.DiskHung},
+	} {
+		r := rig{hard: c.hard}
+		r.run(second, c.firstMs*ms, c.work, c.peers)
+		got := r.run(3*second, c.thenMs*ms, c.work, c.peers)
+		if got != c.want || (r.GraceNs >= c.thenMs*ms) != (got == raid.DiskWorking && !c.hard) {
+			t.Errorf("%s: verdict %d, want %d; grace %d ms", name, got, c.want, r.GraceNs/ms)
+		}
+	}
+}
+
+func TestProbationGrowsWithEachFailure(t *testing.T) {
+	var r rig
+	for _, c := range []struct{ slow, probation int64 }{{32, 60}, {3, 10}, {3, 20}} {
+		r.run(c.slow*second, 60*ms, small, fastPeers)
+		r.run(c.probation*second, ms, small, fastPeers)
+		if !r.Probation || r.Persistent != (c.slow > 30) {
+			t.Errorf("%+v: before the end: %+v", c, r.DiskHealth)
+		}
+		if r.run(2*second, ms, small, fastPeers); r.Probation || r.Persistent {
+			t.Errorf("%+v: after the end: %+v", c, r.DiskHealth)
+		}
+	}
+}
+
+func TestABlockedDiskHangsButAPausedProcessDoesNot(t *testing.T) {
+	var blocked, paused Judge
+	probes := 0
+	for ns := 9 * second; ns < 11*second; ns += 50 * ms {
+		if blocked.Step(ns, Sample{Blocked: true}, fastPeers) {
+			probes++
+		}
+	}
+	for ns := 9 * second; ns < 9500*ms; ns += 50 * ms {
+		paused.Step(ns, Sample{InFlight: Writes{Count: 1, Ns: ns}}, fastPeers)
+	}
+	if blocked.Verdict != raid.DiskHung || probes != 4 || paused.Probation {
+		t.Errorf("blocked: %+v, %d probes; paused: %+v", blocked.DiskHealth, probes, paused.DiskHealth)
+	}
+}
+
+func TestTheReferenceIgnoresOneFailingPeer(t *testing.T) {
+	busy := raid.DiskSpeed{WriteNs: 90 * ms, ServiceNs: 5 * ms}
+	peers := []raid.DiskSpeed{{WriteNs: second, ServiceNs: second}, busy, fastPeers, fastPeers}
+	if got := Reference(peers); got != busy {
+		t.Errorf("%+v", got)
+	}
+}

@@ -1,0 +1,15 @@
+//go:build mutation
+
+package health
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"DISK_AT_CAP": "TestVerdicts",
+	})
+}

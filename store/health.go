@@ -1,0 +1,60 @@
+package store
+
+import (
+	"sync"
+
+	"clade/raid"
+	"clade/raid/health"
+	"clade/store/device"
+)
+
+// groupMeter times the journal's groups. It has a lock of its own, because the holder of the disk
+// may be blocked by a hung device.
+type groupMeter struct {
+	mu    sync.Mutex
+	meter health.Meter
+	job   *SyncJob // the newest group; a flush may have overtaken an earlier one
+}
+
+func (m *groupMeter) begin(job *SyncJob, w health.Work, hardDisk bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	m.job = job
+	m.meter.End(job.beganNs)
+	m.meter.Begin(job.beganNs, w, hardDisk)
+}
+
+func (m *groupMeter) end(job *SyncJob, nowNs int64) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.job == job {
+		m.meter.End(nowNs)
+	}
+}
+
+// TakeSample returns the journal writes since the last call. Any goroutine may call it at any time.
+func (d *Disk) TakeSample(nowNs int64) health.Sample {
+	d.groups.mu.Lock()
+	defer d.groups.mu.Unlock()
+	return d.groups.meter.Take(nowNs)
+}
+
+// workUntilDurable estimates what the device has to do until a group that begins now is durable:
+// the group itself, and the reads, write-back and checkpoint pages that are ahead of it.
+func (d *Disk) workUntilDurable(job *SyncJob) health.Work {
+	writes := int64(1 + len(job.beside))
+	w := health.Work{Requests: writes, Bytes: job.g.bytes()}
+	for i := range job.beside {
+		w.Bytes += int64(len(job.beside[i].Bytes))
+	}
+	w.Add(int64(d.reads.under), int64(d.reads.queue.depth.bytes))
+	if d.applier.job != nil { // one of its steps may precede each write
+		watch := &d.vols.pacing.job
+		blocks := min(watch.steps, writes*device.PlacesBlocksMax)
+		w.Add(min(watch.total.requests, device.PlacesMax), blocks*raid.BlockBytes)
+	}
+	if d.saved.flushing != nil {
+		w.Add(device.PlacesMax, 0)
+	}
+	return w
+}
