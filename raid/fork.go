@@ -48,6 +48,13 @@ func (p Protection) Covers(f Fork, list *InSyncList) bool {
 	return p.From > 0 && f.Epoch >= p.From && closed && f.Commit > end && !foreign && !rule.Off("KEEP_NEWER")
 }
 
+// AwaitsWipe reports whether a disk has started an epoch only in order to be wiped. Until then it
+// keeps a commit point that may count discarded writes, and so proves nothing about that epoch.
+func AwaitsWipe(d DiskID, start Epoch, damaged bool, list *InSyncList) bool {
+	inSync := list == nil || (list.Epoch == start && list.In.Has(d))
+	return damaged && !inSync && !rule.Off("AWAITS_WIPE")
+}
+
 // Protection returns the protection of disk d, which need not belong to the volume any more.
 func (v *Volume) Protection(d DiskID) Protection {
 	if v.acceptsLoss() && !v.Forked() {

@@ -5,7 +5,10 @@ import "clade/raid"
 // protects reports whether the disk knows of committed writes that the volume's history has lost.
 // It may hold their only copy. v may be nil.
 func (d *Disk) protects(v *volume, p raid.Protection) bool {
-	return v != nil && p.Covers(raid.Fork{Disk: d.super.Disk, Epoch: v.start, Commit: v.commit}, v.inSyncList)
+	if v == nil || raid.AwaitsWipe(d.super.Disk, v.start, v.damaged, v.inSyncList) {
+		return false
+	}
+	return p.Covers(raid.Fork{Disk: d.super.Disk, Epoch: v.start, Commit: v.commit}, v.inSyncList)
 }
 
 // refuseToDiscard refuses a request that would begin to erase protected writes.

@@ -60,7 +60,8 @@ func (f *fencing) markRestored(v *raid.Volume) {
 // Stale disks know such batches too. Reports of other epochs may describe discarded writes.
 func endsTooEarly(v *raid.Volume, reports []diskReport, end raid.Seq) bool {
 	otherEpoch := func(r diskReport) bool {
-		return r.gone || r.rep.Start != v.LastActive || r.rep.InSyncList.Forgotten(r.disk, v.Member(r.disk).Since)
+		return r.gone || r.rep.Start != v.LastActive || awaitsWipe(r.disk, r.rep) ||
+			r.rep.InSyncList.Forgotten(r.disk, v.Member(r.disk).Since)
 	}
 	return end < knownCommitted(v, slices.DeleteFunc(slices.Clone(reports), otherEpoch)) && !rule.Off("KNOWN_END")
 }

@@ -12,13 +12,17 @@ import (
 func forkShownBy(v *raid.Volume, r *raid.DiskReply) (fork raid.Fork, ok bool) {
 	switch {
 	case v.Forked():
-	case r.Kind == raid.RepReport && r.Report != nil:
+	case r.Kind == raid.RepReport && r.Report != nil && !awaitsWipe(r.Disk, r.Report):
 		fork = raid.Fork{Disk: r.Disk, Epoch: r.Report.Start, Commit: r.Report.Commit}
 		return fork, v.Protection(r.Disk).Covers(fork, r.Report.InSyncList)
 	case r.Nack == raid.NackNewer:
 		return r.Fork(), v.Loses(r.Fork())
 	}
 	return fork, false
+}
+
+func awaitsWipe(d raid.DiskID, r *raid.Report) bool {
+	return raid.AwaitsWipe(d, r.Start, r.Damaged, r.InSyncList)
 }
 
 // stopAtFork ends an owner that has found a fork. It keeps the volume until Raft has recorded the

@@ -21,6 +21,7 @@ func init() {
 		{"COPY_STEPS", anImageOfAnUnfinishedMigrationIsNoticed},
 		{"KEEP_NEWER", aDiskWithNewerWritesStopsTheVolume},
 		{"DISCARDED", theRestoredSideIsKept},
+		{"AWAITS_WIPE", aFailoverPrecedesTheWipeOfADiscardedSide},
 		{"FORK_HISTORY", theOriginalSideIsKept},
 		{"FORK_WRITTEN", theOriginalSideIsKept},
 		{"FORK_UNHEARD", aForkWaitsForEveryDisk},
@@ -243,6 +244,23 @@ func theRestoredSideIsKept(t testing.TB) {
 	tr, w := forkedMirror(t, 5)
 	w.recordFork()
 	tr.keep()
+	tr.want = map[int]byte{0: 1, 1: 0}
+	tr.heal()
+}
+
+func aFailoverPrecedesTheWipeOfADiscardedSide(t testing.TB) {
+	tr, w := forkedMirror(t, 1)
+	w.recordFork()
+	tr.lose(diskA)
+	w = tr.keep()
+	start := &ReqStart{Envelope: Envelope{Disk: diskA, Epoch: tr.v.Epoch, Stream: 1}, Hist: tr.v.Hist,
+		Shards: tr.v.ShardsOn(diskA), InSyncList: &InSyncList{Epoch: tr.v.Epoch, In: DiskSet{diskB}}}
+	if reply := tr.disk(diskA).Handle(start); !reply.Damaged {
+		t.Fatalf("the discarded side answers %+v", reply)
+	}
+	w.kill()
+	tr.restore(diskA)
+	tr.serve()
 	tr.want = map[int]byte{0: 1, 1: 0}
 	tr.heal()
 }

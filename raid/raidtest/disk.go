@@ -142,7 +142,8 @@ func (m *Disk) report() *raid.Report {
 }
 
 func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
-	if r.Protection().Covers(raid.Fork{Disk: m.id, Epoch: m.start, Commit: m.commit}, m.inSyncList) {
+	if r.Protection().Covers(raid.Fork{Disk: m.id, Epoch: m.start, Commit: m.commit}, m.inSyncList) &&
+		!raid.AwaitsWipe(m.id, m.start, m.damaged, m.inSyncList) {
 		rep.Kind, rep.Nack, rep.Fence, rep.Commit = raid.RepNack, raid.NackNewer, m.start, m.commit
 		return rep
 	}
