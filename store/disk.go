@@ -44,7 +44,6 @@ type Disk struct {
 	long    longWriter
 	asked   []*regionsJob // oldest first
 	reads   reader
-	groups  groupMeter
 	mayRead int // regions of which this Step may still read the pages
 
 	records    recordPool
@@ -157,7 +156,7 @@ func (d *Disk) BeginSync() *SyncJob {
 	case d.groupWanted():
 		job := d.jrn.beginGroup()
 		job.beganNs = d.clockNs
-		d.groups.begin(job, d.workUntilDurable(job), d.vols.hardDisk)
+		d.vols.load.groups.begin(job, d.workUntilDurable(job), d.vols.hardDisk)
 		if (!d.left.hurried || !d.saved.large()) && d.checkpointWanted() {
 			d.saved.cut(d.jrn.oldestStart())
 		}
@@ -171,7 +170,7 @@ func (d *Disk) BeginSync() *SyncJob {
 // EndSync takes the outcome of a job and returns the replies that are valid now. A holder in a hurry ends jobs that have failed (S7), and groups without
 // Fills, which are written in place when they are durable. It leaves all others.
 func (d *Disk) EndSync(job *SyncJob, err error) []raid.DiskReply {
-	d.groups.end(job, d.clockNs)
+	d.vols.load.groups.end(job, d.clockNs)
 	if d.left.hurried && err == nil && (job.g == nil || job.g.fills || (d.saved.large() && d.saved.awaitsGroup())) {
 		d.left.jobs = append(d.left.jobs, job)
 	} else {

@@ -34,9 +34,9 @@ func (m *groupMeter) end(job *SyncJob, nowNs int64) {
 
 // TakeSample returns the journal writes since the last call. Any goroutine may call it at any time.
 func (d *Disk) TakeSample(nowNs int64) health.Sample {
-	d.groups.mu.Lock()
-	defer d.groups.mu.Unlock()
-	return d.groups.meter.Take(nowNs)
+	d.vols.load.groups.mu.Lock()
+	defer d.vols.load.groups.mu.Unlock()
+	return d.vols.load.groups.meter.Take(nowNs)
 }
 
 // workUntilDurable estimates what the device has to do until a group that begins now is durable:

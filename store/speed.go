@@ -119,6 +119,7 @@ const saturatedForNs = 2_000_000_000
 type loadMeter struct {
 	Load
 	saturatedUntilNs int64
+	groups           groupMeter
 }
 
 func (l *loadMeter) count(requests int, bytes int64) {

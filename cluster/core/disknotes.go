@@ -12,7 +12,7 @@ import (
 	"clade/raid/rule"
 )
 
-// DiskNotes takes the notes on the local disks, and adds their speed and LeftOut to them. It proposes
+// DiskNotes takes the notes on the local disks, and adds their speed and LeftOut. It proposes
 // to record the hardware that they name.
 func (n *Node) DiskNotes(notes []wire.DiskNote) {
 	for i := range notes {

@@ -169,7 +169,8 @@ func (o *Owner) watchMembers() {
 		}
 	}
 	if slowest != nil { // never two simultaneously: the slow one may be this node (B: L5)
-		o.dropSlowDisk(slowest, fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
+		o.dropSlowDisk(slowest,
+			fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
 	}
 	o.proposeDrop()
 }

@@ -6,7 +6,7 @@ import (
 	"clade/raid"
 )
 
-// throttle decides how much copying the hosts can afford. Each cycle of Scheduler is an experiment: it
+// throttle decides how much copying the hosts can afford. Each cycle is an experiment: it
 // shows the hosts' request rate and latency with copies in flight, and without. Two controls
 // follow:
 //

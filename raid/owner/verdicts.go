@@ -70,7 +70,7 @@ func (o *Owner) delaysWrites(x *disk) bool {
 	return (again || waited) && o.v.EveryExtentKeeps(o.workingDisks(x))
 }
 
-// avoids reports whether x is persistently slow, and the volume tolerates another failure without it.
+// avoids reports whether x is persistently slow, and the volume has redundancy even without it.
 func (o *Owner) avoids(x *disk) bool {
 	if !x.health(o.now).Persistent || rule.Off("SLOW_AVOIDED") {
 		return false

@@ -165,8 +165,9 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
 	fr.Schedule.noteTakeover()
-	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Scheduler, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.scheduler,
+	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks,
 		writtenBy
+	cfg.Scheduler = &fr.scheduler
 	v.strict = cfg.Strict
 	fr.scheduler.Classes.Of = fr.Known.classOf
 	v.Start(owner.New(cfg, v.Conf.Data, fr.now))

@@ -8,7 +8,6 @@ package runner
 import (
 	"errors"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"clade/cluster/local/clock"
@@ -80,8 +79,7 @@ type Disk struct {
 	jobs chan *store.SyncJob // its capacity exceeds the number of jobs that can exist at once
 	done chan struct{}
 
-	load     store.Load  // guarded by mu
-	advanced atomic.Bool // a call of the disk has returned since the last sample
+	gauges gauges
 }
 
 // asyncJob is the job that the kernel executes asynchronously, if there is one.
@@ -556,7 +554,7 @@ func (w *Disk) step(reqs []raid.DiskRequest, post func(*Event)) {
 
 // reply passes replies to the core. The caller holds own, so they stay in order.
 func (w *Disk) reply(replies []raid.DiskReply, post func(*Event)) {
-	w.advanced.Store(true)
+	w.gauges.advanced.Store(true)
 	select {
 	case w.event = <-w.used:
 		w.disk.Reuse(w.event.Replies)

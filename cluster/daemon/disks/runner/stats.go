@@ -1,6 +1,8 @@
 package runner
 
 import (
+	"sync/atomic"
+
 	"github.com/prometheus/client_golang/prometheus"
 
 	"clade/raid/health"
@@ -20,23 +22,29 @@ func (s *Stats) stepped(requests int, ns int64) {
 
 func (s *Stats) synced(ns int64) { s.Sync.Observe(float64(ns) / 1e9) }
 
+// gauges can be read while the holder of the disk is blocked.
+type gauges struct {
+	load     store.Load  // guarded by Disk.mu
+	advanced atomic.Bool // a call of the disk has returned since the last sample
+}
+
 func (w *Disk) publish(load store.Load) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.load = load
+	w.gauges.load = load
 }
 
 // Load returns how busy the disk was at its last background work. It does not wait for the disk.
 func (w *Disk) Load() store.Load {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	return w.load
+	return w.gauges.load
 }
 
 // TakeSample returns the journal writes since the last call. It does not wait for the disk.
 func (w *Disk) TakeSample(nowNs int64) health.Sample {
 	s := w.disk.TakeSample(nowNs)
-	if w.advanced.Swap(false) {
+	if w.gauges.advanced.Swap(false) {
 		return s
 	}
 	s.Blocked = !w.own.TryLock()
