@@ -58,7 +58,7 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 	view.News = r.looks.decode(view.News)
 	p.status, p.due = report.JudgeAfter(view, r.looks.pathDeadlines())
 	if namespace := chartNamespace(); namespace != "" {
-		report.AdviseKubectl(namespace, p.lists()...)
+		defer func() { report.AdviseKubectl(namespace, p.lists()...) }() // more notices are added below
 	}
 	p.state = view.State
 	p.atNs = view.NowNs
