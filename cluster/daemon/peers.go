@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"go.etcd.io/raft/v3/raftpb"
 
 	"clade/cluster/core"
 	"clade/cluster/core/report"
@@ -137,7 +138,12 @@ func (p *peers) frames(x mesh.Frames) {
 		return // the node has already heard PeerDown
 	}
 	now := clock.NearBootNs()
+	// Such a peer can lead or own volumes only if it was restored to before the upgrade.
+	outdated := !x.Conn.ComparesHistories() && p.node.State().Has(membership.CapHistories)
 	for _, m := range x.Msgs {
+		if outdated && (m.Request != nil || m.Raft.GetType() == raftpb.MsgApp) {
+			continue
+		}
 		if m.Heartbeat != nil && m.Relay == nil {
 			p.turnover[x.Conn.ID].beat(now)
 		}

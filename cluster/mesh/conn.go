@@ -127,6 +127,9 @@ func (p *Conn) Add(m *wire.PeerMessage) bool {
 	return p.out.add(m, messageBytes(m), isControl(m))
 }
 
+// ComparesHistories reports whether the peer's release knows membership.CapHistories.
+func (p *Conn) ComparesHistories() bool { return p.reads.History }
+
 // Queued returns how many bytes wait to be sent.
 func (p *Conn) Queued() int { return p.out.queued() }
 
