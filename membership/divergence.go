@@ -34,14 +34,27 @@ func NewDivergence(a, b Side) *Divergence {
 	if cmp.Or(cmp.Compare(x.After, y.After), cmp.Compare(y.WallMs, x.WallMs), cmp.Compare(x.Digest, y.Digest)) > 0 {
 		a, b = b, a
 	}
+	if len(b.History.Marks) == 0 {
+		a, b = b, a
+	}
+	a.History.Reverted = len(a.History.Marks) == 0
 	return &Divergence{Restored: a, Original: b}
 }
 
 // Fork returns the first command that only the restored side has. Its predecessor is the last
-// command of both histories.
+// command of both histories. It is unknown, and zero, for a fork below CapHistories.
 func (d *Divergence) Fork() Mark {
+	if d.Restored.History.Reverted {
+		return Mark{}
+	}
 	first, _ := d.Restored.History.firstDifference(d.Original.History)
 	return first
+}
+
+// judged counts all histories below CapHistories as reverted if one is: they cannot be told apart.
+func (d *Divergence) judged(h History) History {
+	h.Reverted = d.Restored.History.Reverted && len(h.Marks) == 0
+	return h
 }
 
 // With returns a copy of d that also lists the nodes with the given history, or d itself if that
@@ -49,7 +62,7 @@ func (d *Divergence) Fork() Mark {
 func (d *Divergence) With(h History, nodes ...string) *Divergence {
 	out := *d
 	var side *Side
-	switch {
+	switch h = d.judged(h); {
 	case h.Diverges(d.Original.History):
 		side = &out.Restored
 	case h.Diverges(d.Restored.History):

@@ -15,6 +15,9 @@ type History struct {
 	Last    Position `json:"last"`
 	Marks   []Mark   `json:"marks,omitempty"`   // oldest first; a command replaces the slice
 	Dropped uint64   `json:"dropped,omitempty"` // marks up to this index are forgotten
+
+	// Reverted says that a history below CapHistories is known not to lead to the upgrade.
+	Reverted bool `json:"reverted,omitempty"`
 }
 
 // Position is a command in a history.
@@ -69,6 +72,9 @@ func (h History) extend(index uint64, data []byte, header Header, b Body) Histor
 // Diverges reports whether neither history is a prefix of the other. Marks and digests depend only
 // on the committed commands, so a true result is proof.
 func (h History) Diverges(o History) bool {
+	if h.Reverted != o.Reverted {
+		return len(h.Marks)+len(o.Marks) > 0
+	}
 	if h.Last.Index == o.Last.Index && h.Last.Digest != o.Last.Digest {
 		return true
 	}

@@ -126,3 +126,9 @@ func TestOnlySuccessorsAreVouchedFor(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyTheFirstCommandOfATermIsMarked(t *testing.T) {
+	if h := continued(History{}, 1, "ccceccc"); len(h.Marks) != 2 {
+		t.Errorf("%+v", h.Marks)
+	}
+}

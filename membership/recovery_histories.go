@@ -22,6 +22,7 @@ func committedSources(sources []Source) (out []Source) {
 			x.Copy = x.Log.committedState()
 		}
 		if x.Copy != nil {
+			x.history = x.Copy.State.History()
 			out = append(out, x)
 		}
 	}
@@ -46,8 +47,6 @@ func (l *Log) stateAt(index uint64) *Backup {
 	return state
 }
 
-func (x *Source) history() History { return x.Copy.State.History() }
-
 // newestSource returns the matching source with the most commands, or nil.
 func newestSource(sources []Source, matches func(*Source) bool) (newest *Source) {
 	for i := range sources {
@@ -67,12 +66,12 @@ func FindDivergence(sources []Source, f *Recovery) (d *Divergence) {
 			d = x.Divergence
 			break
 		}
-		if x.history().Diverges(newest.history()) {
-			d = NewDivergence(Side{History: x.history()}, Side{History: newest.history()})
+		if x.history.Diverges(newest.history) {
+			d = NewDivergence(Side{History: x.history}, Side{History: newest.history})
 		}
 	}
 	for i := 0; d != nil && i < len(found); i++ {
-		d = d.With(found[i].history(), f.Nodes[found[i].Machine].Name)
+		d = d.With(found[i].history, f.Nodes[found[i].Machine].Name)
 	}
 	return d
 }
@@ -84,13 +83,16 @@ func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) 
 	if len(found) == 0 || found[0].Machine != 0 {
 		return nil, ErrNoSide
 	}
-	own := found[0].history()
+	for i := range found {
+		found[i].history = d.judged(found[i].history)
+	}
+	own := found[0].history
 	restored := own.Diverges(d.Original.History)
 	if !restored && !own.Diverges(d.Restored.History) {
 		return nil, ErrNoSide
 	}
-	kept := newestSource(found, func(x *Source) bool { return !x.history().Diverges(own) })
-	other := newestSource(found, func(x *Source) bool { return x.history().Diverges(kept.history()) })
+	kept := newestSource(found, func(x *Source) bool { return !x.history.Diverges(own) })
+	other := newestSource(found, func(x *Source) bool { return x.history.Diverges(kept.history) })
 
 	fork := d.Fork().After
 	r := &reunion{keepsRestored: restored, kept: branchOf(kept, found, f, fork), other: branchOf(other, found, f, fork)}
@@ -131,7 +133,7 @@ func branchOf(head *Source, sources []Source, f *Recovery, fork uint64) *branch 
 		if user == nil { // a metadata backup lags behind the data
 			user = newestSource(sources, func(x *Source) bool { return x.Machine == disk.Node })
 		}
-		if user == nil || !user.history().Diverges(head.history()) || rule.Off("KEEP_SIDES") {
+		if user == nil || !user.history.Diverges(head.history) || rule.Off("KEEP_SIDES") {
 			b.own = b.own.With(row.ID)
 		}
 	}

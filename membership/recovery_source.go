@@ -28,6 +28,8 @@ type Source struct {
 	Divergence *Divergence // with Log: why that node has halted, or nil
 	Machine    int         // an index into Recovery.Nodes
 	Disk       UUID        // with Copy: the disk that holds it, if any
+
+	history History // see committedSources
 }
 
 // Chosen is the newest state that was found.

@@ -13,6 +13,7 @@ import (
 // receives anything that depends on the other history.
 type histories struct {
 	peers      map[raid.NodeID]*wire.History // as last received on the present connections
+	upgraded   map[raid.NodeID]bool          // whether a peer had CapHistories when it connected
 	announced  uint64                        // the index of the newest mark that peers were sent
 	divergence *membership.Divergence        // nil: none is known
 }
@@ -29,13 +30,29 @@ func (n *Node) History() *wire.History {
 	if row := n.State().Node(n.opt.ID); row != nil {
 		h.Own.Witness, h.Own.Nodes = row.Public, []string{row.Name}
 	}
+	if !n.State().Has(membership.CapHistories) {
+		h.LastEntry = n.group.EntrySum(n.State().Applied)
+	}
 	return h
 }
 
-func (n *Node) sendHistory(to ...raid.NodeID) {
-	if !n.State().Has(membership.CapHistories) && n.Divergence() == nil {
-		return
+// isReverted reports whether a peer has continued from an image that predates the upgrade to
+// CapHistories. It has no marks, so only the log can tell, until that is compacted.
+func (n *Node) isReverted(h *wire.History) bool {
+	if h.LastEntry == 0 || !n.State().Has(membership.CapHistories) || rule.Off("HISTORY_REVERTED") {
+		return false
 	}
+	own := n.group.EntrySum(h.Own.History.Last.Index)
+	return own != 0 && own != h.LastEntry
+}
+
+// mayUseDisks reports whether a peer may use this node's disks. A node that has missed the upgrade
+// cannot tell whether it was reverted, and another history's owner would mark its disks damaged.
+func (t *histories) mayUseDisks(s *membership.State, peer raid.NodeID) bool {
+	return s.Has(membership.CapHistories) || !t.upgraded[peer]
+}
+
+func (n *Node) sendHistory(to ...raid.NodeID) {
 	h := n.History()
 	for _, id := range to {
 		n.peers.send(id, &wire.PeerMessage{History: h})
@@ -65,6 +82,9 @@ func (n *Node) recheckHistories() {
 // this node advances.
 func (n *Node) compareHistory(from raid.NodeID, h *wire.History) {
 	delete(n.histories.peers, from)
+	if _, known := n.histories.upgraded[from]; !known {
+		n.histories.upgraded[from] = len(h.Own.History.Marks) > 0
+	}
 	s := n.State()
 	row := s.Node(from)
 	gone := s.Former(from) || (row != nil && row.Successor != 0)
@@ -94,7 +114,7 @@ func (n *Node) judgeHistory(h *wire.History) {
 	case d != nil:
 	case n.group.Stopped() != nil: // the state may be incomplete
 		return
-	case s.History().Diverges(h.Own.History) && !rule.Off("HISTORY_COMPARE"):
+	case s.History().Diverges(h.Own.History) && !rule.Off("HISTORY_COMPARE"), n.isReverted(h):
 		d = membership.NewDivergence(n.History().Own, h.Own)
 	case told != nil && !s.Retired(told.Restored.Witness) && !s.Retired(told.Original.Witness) &&
 		!rule.Off("HISTORY_SPREAD"):

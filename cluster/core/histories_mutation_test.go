@@ -19,5 +19,6 @@ func TestMutationsOfHistories(t *testing.T) {
 		"HISTORY_SNAPSHOT": "TestARelayedSnapshotOfAnotherHistoryIsRejected",
 		"HISTORY_REMOVED":  "TestARemovedNodeHaltsNoMember",
 		"KEEP_DISCARDS":    "TestADiskDeletesADiscardedHistoryFirst",
+		"HISTORY_REVERTED": "TestNodesRevertedToBeforeTheUpgradeAreNoticed",
 	})
 }

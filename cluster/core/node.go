@@ -120,6 +120,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.nvme.init(&opt, n.front, &n.ready, &n.book, &n.vols)
 	n.syncState(true)
 	n.histories.peers = map[raid.NodeID]*wire.History{}
+	n.histories.upgraded = map[raid.NodeID]bool{}
 	divergence, err := membership.DecodeDivergence(opt.Divergence)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: node %d: stored divergence: %w", opt.ID, err)

@@ -43,6 +43,7 @@ func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
 	n.group.Unreachable(id)
 	delete(n.histories.peers, id)
+	delete(n.histories.upgraded, id)
 	if reset {
 		if h := n.book.last(id); h != nil { // last does not create a row: that of a removed node would stay forever
 			h.resets = true
@@ -131,7 +132,8 @@ func (n *Node) routeRequest(r raid.DiskRequest) {
 func (n *Node) localRequest(from raid.NodeID, r raid.DiskRequest) {
 	e := r.Env()
 	e.From = from
-	open := n.disks.open.Has(e.Disk) && !n.disks.keeps(n.group.State(), e.Disk, e.Vol)
+	open := n.disks.open.Has(e.Disk) && !n.disks.keeps(n.group.State(), e.Disk, e.Vol) &&
+		n.histories.mayUseDisks(n.State(), from)
 	switch r := r.(type) {
 	case *raid.ReqPrepare:
 		if !r.Late && (from == n.opt.ID || n.peers.prompt(from, n.now)) {

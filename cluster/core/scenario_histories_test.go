@@ -209,3 +209,35 @@ func TestADiskDeletesADiscardedHistoryFirst(t *testing.T) {
 		}
 	}
 }
+
+func TestNodesRevertedToBeforeTheUpgradeAreNoticed(t *testing.T) {
+	for _, commands := range []int{0, 60} { // their log ends before the upgrade's index, or after it
+		l := newLab(t, 3)
+		l.level = int(membership.CapHistories) - 1
+		l.found()
+		l.create(1, 1, 2)
+		restore2, restore3 := l.box(2).takeImage(), l.box(3).takeImage()
+		l.isolate(l.box(3), true)
+		l.commitBarriers(1, 30)
+		l.must(1, &membership.SetFeatureLevel{Level: membership.MaxFeatureLevel})
+		l.isolate(l.box(3), false)
+		l.until("a lagging node catches up", func() bool { return l.box(3).node.State().Has(membership.CapHistories) })
+		l.until("its disk is resynced", func() bool { return l.box(1).status().Health == "healthy" })
+		restore2()
+		restore3()
+		l.isolate(l.box(1), true)
+		l.pass(3 * second)
+		l.box(2).start(false)
+		l.box(3).start(false)
+		l.station(1).put(1, 0, 3)
+		l.commitBarriers(2, commands)
+		l.isolate(l.box(1), false)
+		fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 99}}
+		l.box(1).send(l.box(2), &wire.PeerMessage{History: l.box(1).node.History()})
+		l.box(1).send(l.box(2), &wire.PeerMessage{Request: fence})
+		l.expectHalted()
+		if l.box(2).volumes[volumeAt{2, 1}].Fence() == fence.Epoch {
+			t.Error("the other history has used a disk of n2")
+		}
+	}
+}

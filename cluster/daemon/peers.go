@@ -63,7 +63,7 @@ func newPeers(r *Runtime) *peers {
 func (p *peers) send(out []core.PeerOut) (woke bool) {
 	for i := range out {
 		c := p.conns[out[i].To]
-		if c == nil {
+		if c == nil || (out[i].Msg.Request != nil && p.outdated(c)) {
 			continue
 		}
 		if !c.Add(out[i].Msg) {
@@ -132,14 +132,19 @@ func (p *peers) read() (woke bool) {
 	return woke
 }
 
+// outdated reports whether a peer was reverted to a release from before the finished upgrade. It
+// may have another history, and cannot say so.
+func (p *peers) outdated(c *mesh.Conn) bool {
+	return !c.ComparesHistories() && p.node.State().Has(membership.CapHistories)
+}
+
 // frames passes a connection's messages to the node.
 func (p *peers) frames(x mesh.Frames) {
 	if p.conns[x.Conn.ID] != x.Conn {
 		return // the node has already heard PeerDown
 	}
 	now := clock.NearBootNs()
-	// Such a peer can lead or own volumes only if it was restored to before the upgrade.
-	outdated := !x.Conn.ComparesHistories() && p.node.State().Has(membership.CapHistories)
+	outdated := p.outdated(x.Conn)
 	for _, m := range x.Msgs {
 		if outdated && (m.Request != nil || m.Raft.GetType() == raftpb.MsgApp) {
 			continue

@@ -59,3 +59,15 @@ func (g *Group) endTerm(follower raid.NodeID) {
 	_ = g.rn.Step(&raftpb.Message{Type: raftpb.MsgAppResp.Enum(), From: new(uint64(follower)),
 		To: new(uint64(g.opt.Node)), Term: &term, Reject: new(true)}) // fails only for an unknown follower
 }
+
+// EntrySum returns a checksum of an applied entry, or 0 if the log does not hold it.
+func (g *Group) EntrySum(index uint64) uint32 {
+	if index == 0 || index > g.applied {
+		return 0
+	}
+	entries, err := g.opt.Storage.Entries(index, index+1, maxMessageEntryBytes)
+	if err != nil || len(entries) == 0 {
+		return 0
+	}
+	return raid.ChecksumOf(entries[0].GetData()) | 1
+}

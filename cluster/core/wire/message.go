@@ -58,6 +58,8 @@ type History struct {
 	Own        membership.Side
 	Voter      bool                   // the sender can be elected
 	Divergence *membership.Divergence // why the sender has halted; nil: it has not
+
+	LastEntry uint32 // below membership.CapHistories: the checksum of its last command; 0: unknown
 }
 
 // ReleaseVolume asks an owner to release a volume that is to be deleted.
