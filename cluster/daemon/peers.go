@@ -9,7 +9,6 @@ import (
 	"net"
 	"slices"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"time"
@@ -246,7 +245,9 @@ func (p *peers) problems(replaceAdvice string) (out []report.Problem) {
 		} else if halted { // the advice assumes a single history
 			continue
 		}
-		why.Next = strings.Replace(why.Next, mesh.ReplaceAdvice, replaceAdvice, 1)
+		if why.Rejoin {
+			why.Next += ". For that, stop it, " + replaceAdvice
+		}
 		out = append(out, report.Problem{Key: fmt.Sprintf("refused-by-%d", id),
 			What: fmt.Sprintf("node %d refuses this node: %s", id, why.What), Do: adviceOn(why), Urgent: true})
 	}

@@ -146,6 +146,8 @@ type Replacement struct {
 type Reason struct {
 	What string `json:"what"`
 	Next string `json:"next"`
+
+	Rejoin bool `json:"rejoin,omitempty"` // the node should add the command that replaces it
 }
 
 func (r Reason) Error() string { return (&refusal.Error{What: r.What, Next: r.Next}).Error() }

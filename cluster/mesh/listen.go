@@ -169,9 +169,11 @@ func (m *Mesh) judgeMember(h *Hello) error {
 		return refuse("wait until it has reached another member of the cluster, which tells it",
 			"node %q was away, and has not heard of node %d yet", m.opt.Self.Name, h.Node)
 	case m.opt.Keys != nil && !m.opt.Keys.fits(h.Node, h.From):
-		return refuse("its data directory may be a copy from before an upgrade or 'clade node rekey': "+
-			"start it from the newest one, or stop it, "+ReplaceAdvice,
+		why := refuse("its data directory may be a copy from before an upgrade or 'clade node rekey': "+
+			"start it from the newest one, or join as a new node",
 			"node %d is known here by another key than this one shows", h.Node)
+		why.Rejoin = true
+		return why
 	}
 	return nil
 }
@@ -185,11 +187,8 @@ func (m *Mesh) former(id raid.NodeID) bool {
 
 // Superseded is why a node must not run from the data directory of its predecessor.
 var Superseded = Reason{What: "this data directory is obsolete: another node has taken over its name",
-	Next: "start that node instead; if it is lost too, " + ReplaceAdvice}
-
-// ReplaceAdvice lacks the flags that only the refused node knows.
-const ReplaceAdvice = "get a TOKEN on another node with 'clade node invite', move this directory away, then run: " +
-	"clade join TOKEN --replace"
+	Next: "start that node instead; if it is lost too, get a TOKEN on another node with 'clade node invite', " +
+		"move this directory away, then run: clade join TOKEN --replace"}
 
 func (m *Mesh) nodeNamed(name string) raid.NodeID {
 	m.mu.Lock()
