@@ -257,8 +257,8 @@ func (o *operator) reuse(d *hostDisk) {
 	o.w.sched.after(o.rnd.delay(200*ms), func() {
 		s := o.w.newestState()
 		p := d.h.proc
-		if s == nil || !d.replaced(s) {
-			return // done already
+		if s == nil || !d.replaced(s) || o.w.shape.features.has(featRestore) {
+			return // done already, or an image may still need it
 		}
 		if p != nil {
 			x := p.disks.policy.At(pathOf(d))

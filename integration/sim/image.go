@@ -18,7 +18,6 @@ type machineImage struct {
 
 type diskImage struct {
 	of       *hostDisk
-	number   int
 	identity store.Identity
 	contents *disktest.Device
 }
@@ -31,7 +30,7 @@ func (h *host) takeImage() *machineImage {
 	for _, d := range h.disks {
 		contents := d.dev.Clone(h.w.rnd.Uint64())
 		contents.Crash()
-		image.disks = append(image.disks, diskImage{d, d.number, d.identity(), contents})
+		image.disks = append(image.disks, diskImage{d, d.identity(), contents})
 	}
 	return image
 }
@@ -48,8 +47,8 @@ func (image *machineImage) restore() {
 		h.log = h.log.Clone()
 	}
 	for _, x := range image.disks {
-		d, id := x.of, x.identity
-		d.number, d.cluster, d.uuid, d.id, d.gen = x.number, id.Cluster, id.UUID, id.Disk, id.AttachGen
+		d := x.of
+		d.id, d.gen = x.identity.Disk, x.identity.AttachGen
 		d.replace(x.contents.Clone(w.rnd.Uint64()))
 		w.checks.forgetDisk(d)
 	}

@@ -68,6 +68,13 @@ func TestImagesOfMostDisksAreAccepted(t *testing.T) {
 	}, "old data accepted")
 }
 
+// A running owner marks the images as damaged, and then loses power. Status must still name them.
+func TestDamagedImagesAreReported(t *testing.T) {
+	var total totals
+	total.run(t, 10000000007074, options{features: featRestore})
+	total.expect(t, "volume needs its backup")
+}
+
 func TestTheLedgerNoticesALostWrite(t *testing.T) {
 	r := restoreStory(t, 1, 1, 1, func(hosts []*host) restorePlan {
 		w := hosts[0].w

@@ -322,7 +322,21 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 			out = out.With(r.disk)
 		}
 	}
-	return out
+	return out.Union(damagedImages(v, reports, c0))
+}
+
+// damagedImages returns the in-sync disks that a running owner has marked as damaged, and that end
+// before c0. Other damage can look the same, so they count only if the volume needs them.
+func damagedImages(v *raid.Volume, reports []diskReport, c0 raid.Seq) (out raid.DiskSet) {
+	for _, r := range reports {
+		if !r.gone && r.rep != nil && r.rep.Damaged && r.rep.EndSeq > 0 && r.rep.EndSeq < c0 {
+			out = out.With(r.disk)
+		}
+	}
+	if v.Unsure || v.Short() || v.EveryExtentKeeps(v.InSync().Minus(out)) {
+		return nil
+	}
+	return out.And(v.InSync())
 }
 
 // liars returns the disks that are damaged, or lack a batch at or below c0 in which another disk's
