@@ -328,12 +328,17 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 // damagedImages returns the in-sync disks that a running owner has marked as damaged, and that end
 // before c0. Other damage can look the same, so they count only if the volume needs them.
 func damagedImages(v *raid.Volume, reports []diskReport, c0 raid.Seq) (out raid.DiskSet) {
+	undamaged := v.InSync()
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && r.rep.Damaged && r.rep.EndSeq > 0 && r.rep.EndSeq < c0 {
+		if r.gone || r.rep == nil || !r.rep.Damaged {
+			continue
+		}
+		undamaged = undamaged.Without(r.disk)
+		if r.rep.EndSeq > 0 && r.rep.EndSeq < c0 {
 			out = out.With(r.disk)
 		}
 	}
-	if v.Unsure || v.Short() || v.EveryExtentKeeps(v.InSync().Minus(out)) {
+	if v.Unsure || v.Short() || v.EveryExtentKeeps(undamaged) {
 		return nil
 	}
 	return out.And(v.InSync())
