@@ -175,6 +175,12 @@ func (r *restorer) recoverCluster() (possible bool) {
 		} else if err != nil {
 			w.fail("choice of a state: %v", err)
 		}
+		needlessLoss := func(x membership.Outcome) bool {
+			return x.Loss == membership.LossData && r.ledgers[position(x.Volume.Slot)].intact
+		}
+		if slices.ContainsFunc(chosen.Outcomes, needlessLoss) {
+			continue // the other history must save it
+		}
 		for i, x := range chosen.Copy.State.Fates(f) {
 			w.note("volume %d: loss %q without disks %v", x.ID, x.Loss, x.Missing)
 			lostWithSide := chosen.Outcomes != nil && chosen.Outcomes[i].Loss == membership.LossData

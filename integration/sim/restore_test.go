@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"strings"
 	"testing"
+
+	"clade/cluster/core/wire"
 )
 
 // restoreStory plays a plan on three nodes, with hosts of both protocols. A mirror has a witness.
@@ -73,6 +75,29 @@ func TestDamagedImagesAreReported(t *testing.T) {
 	var total totals
 	total.run(t, 10000000007074, options{features: featRestore})
 	total.expect(t, "volume needs its backup")
+}
+
+// The restored nodes elect a leader just before the current node connects, and apply no command.
+func TestAForkWithoutACommandIsNoticed(t *testing.T) {
+	expectRestores(t, []uint64{2}, 1, 2, func(hosts []*host) restorePlan {
+		connectAfterElection(hosts[0])
+		return restorePlan{restored: hosts[1:], outage: cutOff, aged: true}
+	}, "history kept, restored: true")
+}
+
+// connectAfterElection tells restored nodes the history of a host as soon as they have a leader.
+func connectAfterElection(current *host) {
+	w := current.w
+	leads := func(p *process) bool { return p.h != current && p.node.Group().IsLeader() }
+	if !w.history.forked || w.findProcess(leads) == nil {
+		w.sched.after(100*us, func() { connectAfterElection(current) })
+		return
+	}
+	w.cutAll(current.index, false)
+	m := &wire.PeerMessage{History: current.proc.node.History()}
+	for _, h := range w.others(current) {
+		h.proc.input(func(now int64) { h.proc.node.Peer(now, current.id(), m) })
+	}
 }
 
 func TestTheLedgerNoticesALostWrite(t *testing.T) {

@@ -311,6 +311,7 @@ func (g *Group) Step(nowNs int64, from raid.NodeID, m *raftpb.Message) error {
 	if err := g.validate(from, m); err != nil {
 		return fmt.Errorf("membership: %s from node %d: %w", m.GetType(), from, err)
 	}
+	g.noteUnelectable(m)
 	if g.electsOutdated(m) {
 		return nil
 	}

@@ -25,10 +25,29 @@ func (g *Group) halted() bool { return errors.Is(g.stop, membership.ErrDiverged)
 // VoterApplied says that a connected voter has applied the log up to index. That holds until
 // Unreachable. A leader that lacks these entries steps down.
 func (g *Group) VoterApplied(voter raid.NodeID, index uint64) {
+	if was, ok := g.votersApplied[voter]; ok && was == unelectable {
+		return
+	}
 	g.votersApplied[voter] = index
 	if g.stop == nil && g.IsLeader() && g.lacksCommitted(g.last) {
 		g.endTerm(voter)
 		g.pump()
+	}
+}
+
+// unelectable is stored instead of a voter's index, so that no election waits for that voter.
+const unelectable = 0
+
+// noteUnelectable handles a candidate that has applied more than this log holds, but ends in an
+// earlier term. The logs have forked already, and nobody could win. So the restored nodes may elect
+// a leader, whose first command reveals the two histories.
+func (g *Group) noteUnelectable(m *raftpb.Message) {
+	from := raid.NodeID(m.GetFrom())
+	if m.GetType() != raftpb.MsgPreVote || g.votersApplied[from] <= g.last {
+		return
+	}
+	if term, err := g.opt.Storage.Term(g.last); err == nil && term > m.GetLogTerm() {
+		g.votersApplied[from] = unelectable
 	}
 }
 
