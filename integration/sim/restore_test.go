@@ -100,6 +100,10 @@ func connectAfterElection(current *host) {
 	}
 }
 
+func TestNoSpareReplacesADiskOfAForkedVolume(t *testing.T) {
+	printRun(t, runSeed(t, 10000000009182, options{features: featRestore}))
+}
+
 func TestTheLedgerNoticesALostWrite(t *testing.T) {
 	r := restoreStory(t, 1, 1, 1, func(hosts []*host) restorePlan {
 		w := hosts[0].w

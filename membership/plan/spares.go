@@ -68,6 +68,10 @@ func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
 			continue
 		}
 		l.triedNs = nowNs
+		forked := func(v *membership.Volume) bool { return v.Data.Forked() && v.Uses(l.disk) }
+		if slices.ContainsFunc(s.Volumes, forked) { // an operator may keep the history on this disk
+			continue
+		}
 		if d := s.Disk(l.disk); s.UsedMiB(d.ID) > 0 && !d.Leaving(s) { // otherwise it is being evacuated
 			if x := p.spareBeforeRebuild(s, d); x != nil {
 				return []Decision{{Propose: &membership.UseSpare{Disk: d.ID, Gen: d.AttachGen,
