@@ -91,6 +91,7 @@ func TestReplaceRegistersAndUnregistersAtTheNewLevel(t *testing.T) {
 	m.decides(m.reservationOfZ(ReservationRegister), ReservationDone)
 	replace(0, ReservationDone, 1)
 	m.rejects(m.reservationOfZ(ReservationJoin), ErrFeature)
+	m.rejects(m.reservationOfZ(ReservationFence), ErrFeature)
 
 	m.s.FeatureLevel = int(CapFenceEvidence)
 	replace(0, ReservationDone, 0)
@@ -105,6 +106,9 @@ func TestReplaceRegistersAndUnregistersAtTheNewLevel(t *testing.T) {
 	m.change(&VolumeAttach{Vol: 1, Hosts: []string{"x"}})
 	replace(1, ReservationMixed, 0)
 	m.decides(m.reservationOfZ(ReservationJoin), ReservationMixed)
+	m.decides(m.reservationOfZ(ReservationReplace), ReservationConflict)
+	m.s.FeatureLevel = int(CapReservations)
+	replace(1, ReservationConflict, 0)
 }
 
 func TestClearingEndsOnlyTheNamedAoEReservation(t *testing.T) {
@@ -126,6 +130,9 @@ func TestClearingEndsOnlyTheNamedAoEReservation(t *testing.T) {
 func TestFenceTokensReadmitOnlyPreviousHosts(t *testing.T) {
 	m, create := reservable(t), newTestToken("fence", 1)
 	create.Token.Role = RoleFence
+	if FitsLevel(create, m.s.FeatureLevel) == nil {
+		t.Error("the role is proposed to older nodes")
+	}
 	m.s.FeatureLevel = int(CapFenceTokens)
 	m.rejects(create, ErrInvalid)
 	create.Token.Volumes = []raid.VolumeID{99}
