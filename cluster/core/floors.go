@@ -99,4 +99,4 @@ func (r floorRun) lastChange(applied uint64) uint64 {
 }
 
 // LastChange returns the index of the last applied entry that did more than to raise floors.
-func (n *Node) LastChange() uint64 { return n.ready.floors.lastChange(n.group.Applied()) }
+func (n *Node) LastChange() uint64 { return n.ready.last.floors.lastChange(n.group.Applied()) }

@@ -279,7 +279,7 @@ func (n *Node) applied(r *membership.Result) {
 	case "node_boot", "node_dead", "node_revoke":
 		n.termApplied(r)
 	case "floors":
-		n.ready.floors.add(r.Index)
+		n.ready.last.floors.add(r.Index)
 	case "node_join":
 		n.book.seen.note(n.now, r.Node)
 	case "node_replace":

@@ -16,22 +16,22 @@ type outlet struct {
 	now     int64
 	group   *consensus.Group
 	repeats repeats
-	floors  floorRun
 
 	last lastTurn
 	sent sentFrames
 }
 
-// lastTurn is what an outlet keeps of the last Turn.
+// lastTurn is what an outlet keeps of the last Turn, and of the entries applied since.
 type lastTurn struct {
 	handed  Effects // its result, whose lists are used again after the next Turn
 	applied uint64  // index of the state
+	floors  floorRun
 }
 
 // flush returns the effects since the last Turn, and starts to collect those of the next one.
 func (o *outlet) flush() *Effects {
 	applied := o.group.State().Applied
-	o.Flush = o.Flush || o.floors.lastChange(applied) > o.last.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
+	o.Flush = o.Flush || o.last.floors.lastChange(applied) > o.last.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
 		slices.ContainsFunc(o.Peers, func(p PeerOut) bool { return p.Msg.AdminReply != nil })
 	o.last.applied = applied
 	o.sent.endTurn(len(o.Frames))
