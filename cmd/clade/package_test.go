@@ -203,7 +203,7 @@ func TestGenerate(t *testing.T) {
 // The shell would otherwise complete file names.
 func TestEnumeratedFlagsCompleteTheirValues(t *testing.T) {
 	for line, want := range map[string]string{
-		"token create x --role":  "metrics\nread\nadmin\n:4\n",
+		"token create x --role":  "metrics\nread\nfence\nadmin\n:4\n",
 		"volume create --domain": "rack\nmachine\nnode\ndisk\n:4\n",
 	} {
 		root := newRootCommand()

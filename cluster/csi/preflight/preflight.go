@@ -13,6 +13,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"clade/cluster/refusal"
 )
 
 // Release is what the chart is about to apply.
@@ -91,8 +93,8 @@ func (r *Release) checkDropped(ctx context.Context, api *API) error {
 	for _, pod := range pods.Items {
 		ready := slices.Contains(pod.Status.Conditions, condition{"Ready", "True"})
 		if ready && !slices.Contains(r.Machines, pod.Spec.NodeName) {
-			return fmt.Errorf("machines: this upgrade drops a working node. Run 'clade node retire %s', "+
-				"and wait until it has left", pod.Spec.NodeName)
+			return fmt.Errorf("machines: this upgrade drops a working node. Run '%s', "+
+				"and wait until it has left", refusal.Command("node", "retire", pod.Spec.NodeName))
 		}
 	}
 	return nil
