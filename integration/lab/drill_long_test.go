@@ -17,6 +17,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/integration/manual"
+	"clade/integration/wait"
 )
 
 // These drills follow the procedures that the manual gives in prose.
@@ -71,6 +72,23 @@ var specialCases = map[string]func(*drill){
 	},
 	"Restoring a data directory": func(d *drill) { d.restoreNode("n2", d.l.nodeDir("n2")) },
 	"Restoring whole machines":   func(d *drill) { d.restoreNode("n2", d.machineFiles("n2")...) },
+	"Keeping one of two histories": func(d *drill) {
+		files := d.machineFiles("n1", "n2")
+		d.saveImage(AllNodes, files...)
+		d.writeInVain()
+		must(d.t, d.l.Do(FaultKillAll, AllNodes))
+		d.restoreFiles(files)
+		must(d.t, d.l.Do(FaultRestart, "n1"))
+		must(d.t, d.l.Do(FaultRestart, "n2"))
+		d.write()
+		must(d.t, d.l.Do(FaultRestart, "n3"))
+		wait.Until(d.t, "a node notices the two histories", func() bool {
+			line, _ := d.l.FindInLogs(AlarmHistories)
+			return line != ""
+		})
+		must(d.t, d.l.Do(FaultKillAll, AllNodes))
+		d.recover("--keep-history --accept-loss vol1,thin,thick,clone,ballast", "n2", "n3")
+	},
 }
 
 func TestDrillsOfTheSpecialCases(t *testing.T) {
