@@ -15,6 +15,10 @@ func TestSnapshotSeeds(t *testing.T) {
 	for _, seed := range []uint64{5, 10} {
 		total.run(t, seed, options{tweak: snapshotted})
 	}
+	// Few seeds fill the disks, and any change of the protocol changes which.
+	for seed := uint64(11); seed <= 60 && total.faults["disks full"] == 0; seed++ {
+		total.run(t, seed, options{tweak: snapshotted})
+	}
 	total.expect(t, "snapshot taken", "snapshot read", "shown snapshot read", "snapshot deleted", "rolled back",
 		"scheduled snapshot", "disks full")
 }
