@@ -48,7 +48,7 @@ func TestOperatorsCommands(t *testing.T) {
 	want := strings.Fields("cluster_init create disk_add disk_attach disk_dismiss disk_forget disk_remove disk_replace disk_state " +
 		"feature_level force grow handoff node_invite node_join node_key node_leave set_domain set_draining token_create token_revoke widen")
 	want = append(want, "set_jumbo_frames", "set_auto_defragment")
-	want = append(want, "set_strict", "set_default_strict", "clear_reservation")
+	want = append(want, "set_strict", "set_default_strict", "clear_reservation", "keep_side")
 	want = append(want, "shelf_seek", "shelf_retire", "set_auto_shelves", "prefer_rack")
 	want = slices.Sorted(slices.Values(append(want, "disk_empty", "node_retire", "set_moving", "volume_move")))
 	want = slices.Sorted(slices.Values(append(want, "attach", "detach", "host_add", "host_remove", "limit",

@@ -23,6 +23,7 @@ var refusedExamples = map[string]string{
 	"force":        "moved on",  // the epoch or the version has advanced
 	"node_retire":  "add a",     // the node holds the only disk
 	"group_clone":  "not found", // the ids of sets are random
+	"keep_side":    "moved on",
 	"prefer_rack":  "two racks",
 	"set_delete":   "not found",
 	"cluster_init": "initialised already",
