@@ -176,6 +176,7 @@ func (s *site) play(story string) {
 			openNamespace = s.devicesOf(first)
 			code, out := run(fmt.Sprintf("--via %s --api %s --volumes v2,v1 --self %s --state-dir %s/%[3]s -o %[5]s",
 				s.via, n.url, first, dir, rest), "")
+			deviceChecks.Wait()
 			if fmt.Sprint(code) != want[:1] || !strings.Contains(out, strings.TrimSpace(want[1:])) {
 				t.Fatalf("%s: exit %d, want %s: %s", command, code, want, out)
 			}

@@ -11,6 +11,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -66,6 +67,9 @@ func (l lostVolume) Error() string {
 	return fmt.Sprintf("host %s was fenced from %s, and has to restart", l.host, l.volume)
 }
 
+// deviceChecks may outlive a check, which returns at the first fence. Tests wait for them.
+var deviceChecks sync.WaitGroup
+
 // check returns errOff if this host was fenced from a recorded volume. A cluster that does not
 // answer is another error, because its outage must not reset all hosts. The records are checked
 // concurrently, so that one silent volume hides no fence.
@@ -78,7 +82,7 @@ func (dir records) check(ctx context.Context, out, errOut io.Writer) error {
 		go func() { results <- r.check(ctx) }()
 	}
 	for _, r := range registrations {
-		go func() { results <- r.check() }()
+		deviceChecks.Go(func() { results <- r.check() })
 	}
 	for range cap(results) {
 		result := <-results
