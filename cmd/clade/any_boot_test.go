@@ -1,6 +1,7 @@
 package main
 
 import (
+	"encoding/json"
 	"os"
 	"path/filepath"
 	"strings"
@@ -127,9 +128,12 @@ func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 	s.await("n1", "status --json", "a witness has no disks")
 	node.stop(t)
 
+	var identity struct{ Node json.Number } // n2 and n3 join in any order
+	s.check(json.Unmarshal([]byte(s.file("n3/node.json")()), &identity))
+	id := identity.Node.String()
 	rename("n3", "unmounted")
 	s.nameDevices("scratch", "own")
-	node = s.boot("n3", disks+"--replace-id 3")
+	node = s.boot("n3", disks+"--replace-id "+id)
 	s.until("admin.metrics", node.out.String)
 	s.await("n1", "status --json", "directory: admin.metrics")
 	s.await("n1", "status --json", "device names have changed")
@@ -144,7 +148,7 @@ func TestANodeRejoinsWhenItsDirectoryReturns(t *testing.T) {
 	if !strings.Contains(s.file("n3/config.toml")(), "\nmetrics = ") {
 		t.Error("config.toml was not kept")
 	}
-	if logs, _ := filepath.Glob(s.work + "/n3/replaced-3-*/raft.db"); len(logs) != 1 {
+	if logs, _ := filepath.Glob(s.work + "/n3/replaced-" + id + "-*/raft.db"); len(logs) != 1 {
 		t.Error("the previous files were not kept")
 	}
 }
