@@ -21,6 +21,7 @@ import (
 
 type options struct {
 	targets           []string
+	testFiles         []string // their directories run no other tests
 	since, tests, run string
 	sample            int
 	seed              uint64
@@ -39,11 +40,17 @@ func main() {
 	flag.Uint64Var(&o.seed, "seed", 1, "the seed of the sample")
 	flag.DurationVar(&o.budget, "budget", 10*time.Second, "CPU time after which a mutant gets no further test")
 	flag.Usage = func() {
-		fmt.Fprintln(os.Stderr, "usage: go run ./integration/mutate [flags] ./PACKAGE... FILE.go...")
+		fmt.Fprintln(os.Stderr, "usage: go run ./integration/mutate [flags] ./PACKAGE... FILE.go... FILE_test.go...")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
-	o.targets = flag.Args()
+	for _, arg := range flag.Args() {
+		if strings.HasSuffix(arg, "_test.go") {
+			o.testFiles = append(o.testFiles, filepath.Clean(arg))
+		} else {
+			o.targets = append(o.targets, arg)
+		}
+	}
 	if len(o.targets) == 0 && o.since != "" {
 		o.targets = defaultTargets
 		fmt.Fprintln(os.Stderr, "looking for changes in", strings.Join(o.targets, " "))
@@ -73,7 +80,7 @@ func mutate(o options, out io.Writer) (err error) {
 		return nil
 	}
 	s := suite{options: o, work: work, reaching: map[int][]*test{}}
-	for _, dir := range testDirs(o.tests, all) {
+	for _, dir := range testDirs(o, all) {
 		if err := s.addPackage(dir); err != nil {
 			return err
 		}
@@ -141,10 +148,13 @@ func writeOverlay(o options, work string) ([]mutant, error) {
 	return all, os.WriteFile(filepath.Join(work, overlayFile), overlay, 0o600)
 }
 
-func testDirs(extra string, mutants []mutant) []string {
+func testDirs(o options, mutants []mutant) []string {
 	var dirs []string
-	for dir := range strings.FieldsFuncSeq(extra, func(r rune) bool { return r == ',' }) {
+	for dir := range strings.FieldsFuncSeq(o.tests, func(r rune) bool { return r == ',' }) {
 		dirs = append(dirs, filepath.Clean(dir))
+	}
+	for _, file := range o.testFiles {
+		dirs = append(dirs, filepath.Dir(file))
 	}
 	for _, m := range mutants {
 		dirs = append(dirs, filepath.Dir(m.start.Filename))

@@ -77,10 +77,12 @@ func TestSurvivorsAreListed(t *testing.T) {
 		}
 	}
 	write := func(name, text string) { must(os.WriteFile(name, []byte(text), 0o600)) }
+	o := options{targets: []string{"."}, run: ".", budget: time.Minute}
 	expect := func(since string, want ...string) {
 		t.Helper()
 		var out strings.Builder
-		must(mutate(options{targets: []string{"."}, since: since, run: ".", budget: time.Minute}, &out))
+		o.since = since
+		must(mutate(o, &out))
 		if out.String() != strings.Join(want, "\n")+"\n" {
 			t.Errorf("got\n%swant\n%s", &out, strings.Join(want, "\n"))
 		}
@@ -102,5 +104,7 @@ func TestSurvivorsAreListed(t *testing.T) {
 	expect(tree, "no conditions to mutate")
 	write("p.go", strings.Replace(subject, "n > 0", "n >= 1", 1))
 	write("new.go", "package p\nfunc f(b bool) { if b {} }\n")
+	write("new_test.go", "package p\nimport \"testing\"\nfunc TestNew(*testing.T) { f(true) }\n")
+	o.testFiles = []string{"p_test.go"}
 	expect(tree, "new.go:2:21: always false: b  [never true in a test]", "caught 1 of 2 mutants (50%); 2 exist")
 }

@@ -84,7 +84,14 @@ func (s *suite) addPackage(dir string) error {
 	if err != nil {
 		return err
 	}
+	chosen, err := s.chosenSource(dir)
+	if err != nil {
+		return err
+	}
 	for name := range strings.FieldsSeq(names) {
+		if chosen != "" && !strings.Contains(chosen, "\nfunc "+name+"(") {
+			continue
+		}
 		if err := s.addTest(&test{binary: binary, dir: dir, name: name}); err != nil {
 			return err
 		}
@@ -92,8 +99,24 @@ func (s *suite) addPackage(dir string) error {
 	return nil
 }
 
+// chosenSource returns the text of the test files that the user has named in a directory.
+func (s *suite) chosenSource(dir string) (string, error) {
+	var all []byte
+	for _, file := range s.testFiles {
+		if filepath.Dir(file) != dir {
+			continue
+		}
+		source, err := os.ReadFile(file)
+		if err != nil {
+			return "", err
+		}
+		all = append(all, source...)
+	}
+	return string(all), nil
+}
+
 const (
-	baselineLimit = 5 * time.Second
+	baselineLimit = 15 * time.Second
 	// The subtests of a slower test also run separately, because most mutants concern few of them.
 	splitAbove = 300 * time.Millisecond
 )
