@@ -32,6 +32,8 @@ func TestOnlyThePresentOwnerRaisesAFloor(t *testing.T) {
 	m.must(2, floorOf(1, 1, 6))
 	m.must(1, floorOf(1, 2, 7))
 	m.must(1, floorOf(2, 1, 8))
+	m.s.Volume(1).Data.Active = false
+	m.must(1, floorOf(1, 1, 8))
 	m.continueOn(9, 1, 2)
 	m.must(1, floorOf(1, 1, 9))
 	s, err := Restore(m.s.Snapshot())
@@ -65,6 +67,8 @@ func TestAForkIsRecordedUntilAnOperatorDecides(t *testing.T) {
 	if r := m.apply(3, fork); !errors.Is(r.Err, ErrNotRelease) || !fork.Pending(m.s) {
 		t.Fatalf("before the upgrade: %v", r.Err)
 	}
+	m.rejects(&KeepSide{Vol: 1}, ErrNotRelease)
+	m.rejects(floorOf(1, 3, 1), ErrNotRelease)
 	m.s.FeatureLevel++
 	m.continueOn(30, 1, 2)
 	if m.apply(3, &RecordFork{Vol: 1, Fork: raid.Fork{Disk: 3, Epoch: 1, Commit: 5}}).OK() {
@@ -78,7 +82,9 @@ func TestAForkIsRecordedUntilAnOperatorDecides(t *testing.T) {
 		&KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork, Rewind: raid.DiskSet{3}}:    raid.ErrTooFew,
 		&KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork, Rewind: raid.DiskSet{3, 9}}: raid.ErrSet,
 		&Force{Vol: 1, Epoch: v.Epoch, Ver: v.Ver, Gone: raid.DiskSet{1}}:             raid.ErrForked,
-		fork: ErrInvalid,
+		fork:                                 ErrInvalid,
+		&RecordFork{Vol: 2, Fork: fork.Fork}: ErrInvalid,
+		&KeepSide{Vol: 2}:                    ErrNotFound,
 	} {
 		if r := m.apply(1, c); !errors.Is(r.Err, want) {
 			t.Errorf("%+v: %v, want %v", c, r.Err, want)
@@ -87,6 +93,9 @@ func TestAForkIsRecordedUntilAnOperatorDecides(t *testing.T) {
 	if !m.s.Volume(1).Frozen() {
 		t.Error("the shards of the newer disk may be rebuilt elsewhere")
 	}
+	m.s.Volume(1).Handoff = resting
+	m.rejects(&KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork}, ErrInUse)
+	m.s.Volume(1).Handoff = 0
 	m.must(1, &KeepSide{Vol: 1, LastActive: 4, Fork: fork.Fork})
 	if m.apply(3, fork).OK() {
 		t.Error("a delayed proposal stops the volume again")
@@ -104,6 +113,33 @@ func TestADiskThatAnOperatorHasDiscardedStopsNothing(t *testing.T) {
 		m.continueOn(5, 1)
 		if m.s.Volume(1).Data.Loses(raid.Fork{Disk: 3, Epoch: 1, Commit: 6}) {
 			t.Errorf("at level %d, the disk is still protected", level)
+		}
+	}
+}
+
+func TestAReleaseRecordsTheFinalFloor(t *testing.T) {
+	m, floor := servedAt(t, int(CapCommitFloors)-1), raid.Floor{Epoch: 1, Steps: 2}
+	release := volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 1, Floor: floor})
+	for _, c := range []*VolumeCommand{release, volCmd(raid.VolumeCommand{RewindTo: raid.DiskSet{1}})} {
+		if FitsLevel(c, m.s.FeatureLevel) == nil {
+			t.Errorf("%+v is proposed to older nodes", c)
+		}
+	}
+	m.s.FeatureLevel++
+	if m.must(1, release); m.s.Floor(1) != floor {
+		t.Errorf("the floor is %+v", m.s.Floor(1))
+	}
+}
+
+// The old data of a flattened clone still refers to its parent.
+func TestOnlyARewindPinsTheParentAgain(t *testing.T) {
+	for _, rewind := range []raid.DiskSet{nil, {1, 2}} {
+		m := servedAt(t, int(CapCommitFloors))
+		v := m.s.Volume(1)
+		v.Origin, v.Data.Fork.Disk = &Origin{Parent: 1, State: Independent}, 3
+		m.must(1, &KeepSide{Vol: 1, LastActive: 1, Fork: v.Data.Fork, Rewind: rewind})
+		if o := m.s.Volume(1).Origin; o.Pins() != (rewind != nil) {
+			t.Errorf("after a rewind to %v: %+v", rewind, o)
 		}
 	}
 }

@@ -2,6 +2,7 @@ package membership
 
 import (
 	"crypto/ed25519"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -108,6 +109,8 @@ func TestOnlySuccessorsAreVouchedFor(t *testing.T) {
 	later := withMembers(t, withMembers(t, withMembers(t, image, 3, 4), 4, 5), 5, 6)
 	forged := withMembers(t, image, 9)
 	forged.Credentials.Ledger[0].Signed++
+	overlong := withMembers(t, image, 9)
+	overlong.Credentials.Ledger[0].Signed = 99
 	for name, c := range map[string]struct {
 		key   keyHolder
 		shows *State
@@ -120,6 +123,8 @@ func TestOnlySuccessorsAreVouchedFor(t *testing.T) {
 		"a stranger with a true ledger": {9, later, false},
 		"a stranger who lists itself":   {9, withMembers(t, later, 9), false},
 		"a forged signature":            {9, forged, false},
+		"a signature beyond the end":    {9, overlong, false},
+		"a member without a ledger":     {3, &State{}, true},
 	} {
 		if got := image.Vouched(c.key.public(), c.shows.Credentials.Ledger); got != c.want {
 			t.Errorf("%s: %t", name, got)
@@ -130,5 +135,59 @@ func TestOnlySuccessorsAreVouchedFor(t *testing.T) {
 func TestOnlyTheFirstCommandOfATermIsMarked(t *testing.T) {
 	if h := continued(History{}, 1, "ccceccc"); len(h.Marks) != 2 {
 		t.Errorf("%+v", h.Marks)
+	}
+}
+
+func TestALedgerListsEachKeyOnceAndOnlyGainsSignatures(t *testing.T) {
+	first := withMembers(t, &State{FeatureLevel: MaxFeatureLevel}, 1, 2)
+	s := withMembers(t, first, 1, 3)
+	l := s.Credentials.Ledger
+	if got := l.with([]Node{{}, s.Nodes[0]}); len(got) != 3 || s.Retired(keyHolder(9).public()) {
+		t.Errorf("%d keys, or a stranger's is retired", len(got))
+	}
+	if full := make(KeyLedger, maxLedgerKeys); len(full.with(s.Nodes)) != maxLedgerKeys {
+		t.Error("the ledger does not fit into a handshake")
+	}
+	for _, k := range []LedgerKey{first.Credentials.Ledger[0], {Public: l[0].Public, Signed: 99}, {Signed: 1}} {
+		if (&SignLedger{k}).apply(s, Header{}).OK() {
+			t.Errorf("%+v is recorded", k)
+		}
+	}
+}
+
+func TestTheLedgerBeginsWithTheUpgradeAndFollowsJoins(t *testing.T) {
+	m := newClusterAt(t, int(CapHistories)-1, 1, 1)
+	m.must(1, &NodeKey{Node: 1, Public: PublicKey{1}})
+	m.rejects(&SignLedger{}, ErrFeature)
+	m.s.FeatureLevel++
+	m.must(1, &Barrier{})
+	keys := len(m.s.Credentials.Ledger)
+	m.must(1, &NodeJoin{Name: "n2", Public: PublicKey{2}, Node: infoAt(2, MaxFeatureLevel)})
+	if l := m.s.Credentials.Ledger; keys != 1 || len(l) != 2 {
+		t.Errorf("%d keys after the upgrade, and then %+v", keys, l)
+	}
+}
+
+func TestNodesFromBeforeTheUpgradeAreTheRestoredSide(t *testing.T) {
+	upgraded := Side{History: continued(History{Last: Position{Index: 5}}, 1, "cc")}
+	for _, index := range []uint64{3, 9} {
+		old := Side{History: History{Last: Position{Index: index}}}
+		for _, d := range []*Divergence{NewDivergence(old, upgraded), NewDivergence(upgraded, old)} {
+			d = d.With(History{}, "n1").With(upgraded.History, "n2")
+			if !slices.Equal(d.Restored.Nodes, []string{"n1"}) || !slices.Equal(d.Original.Nodes, []string{"n2"}) ||
+				d.Fork() != (Mark{}) || d.With(History{}, "n1") != d {
+				t.Errorf("at index %d: %+v", index, d)
+			}
+		}
+	}
+}
+
+func TestADivergenceIsStored(t *testing.T) {
+	d := &Divergence{Restored: Side{Nodes: []string{"n1"}}}
+	if got, err := DecodeDivergence(d.Encode()); err != nil || !reflect.DeepEqual(got, d) {
+		t.Errorf("%+v, %v", got, err)
+	}
+	if got, err := DecodeDivergence(nil); got != nil || err != nil {
+		t.Errorf("without data: %+v, %v", got, err)
 	}
 }

@@ -1,0 +1,200 @@
+package membership
+
+import (
+	"fmt"
+	"slices"
+	"testing"
+
+	"clade/raid"
+)
+
+// newReunion keeps the original history of a forkedCluster's volume db. Disks 1 and 2 are on its
+// side. The histories differ in the volume's version: 100 in the kept one, and 200 in the other.
+func newReunion(t *testing.T) *reunion {
+	c := newForkedCluster(t)
+	side := func(ver uint64, own ...raid.DiskID) *branch {
+		b := &branch{state: c.original.stateAt(c.original.Commit - 1).State, own: own,
+			found: map[raid.DiskID]map[raid.VolumeID]*FoundVolume{}}
+		b.state.Volume(1).Data.Ver = ver
+		for i, found := range c.volumes {
+			b.found[raid.DiskID(i+1)] = map[raid.VolumeID]*FoundVolume{1: &found}
+		}
+		return b
+	}
+	return &reunion{kept: side(100, 1, 2), other: side(200, 3), atFork: &Backup{State: side(0).state}}
+}
+
+func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
+	var r *reunion
+	var own, theirs *Volume
+	written := func() { r.other.found[3][1].LastSeq++ }
+	outnumbered := func() { r.kept.own, r.other.own = raid.DiskSet{1}, raid.DiskSet{2, 3} }
+	split := func() { r.kept.own = raid.DiskSet{1} }
+	unadoptable := func() { theirs.Origin = &Origin{State: Flattening} }
+	below := func() { r.kept.found[2][1].LastSeq-- }
+	const (
+		keeps    = `100, erases [3], loses ""`
+		discards = `100, erases [3], loses "other_writes"`
+		adopts   = `200, erases [1], loses ""`
+		shares   = `100, erases [], loses ""`
+		lost     = `100, erases [2 3], loses "data"`
+	)
+	for name, c := range map[string]struct {
+		want   string
+		change func()
+	}{
+		"nothing was written":      {keeps, func() {}},
+		"the other side wrote":     {discards, written},
+		"as its floor shows":       {discards, func() { r.other.state.Recoveries.Floors[0].Seq++ }},
+		"the fork is not logged":   {discards, func() { r.atFork = nil }},
+		"it has no disk":           {discards, func() { r.other.own = nil }},
+		"a disk is missing":        {discards, func() { delete(r.other.found, 1) }},
+		"its machines are missing": {discards, func() { r.other.state = &State{} }},
+		"another serial number":    {keeps, func() { written(); theirs.Identity.Serial = "x" }},
+		"created later":            {keeps, func() { written(); theirs.CreatedMs++ }},
+
+		"a disk has a later list":  {keeps, func() { below(); r.kept.found[2][1].InSyncList.No = 1<<32 | 1 }},
+		"a later Activate vouches": {keeps, func() { below(); r.kept.state.Recoveries.Floors[0].Epoch++ }},
+		"a disk without a list":    {keeps, func() { r.kept.found[2][1].InSyncList = nil }},
+		"a disk that is not used":  {keeps, func() { delete(r.kept.found[2], 1); own.Data.Member(2).Since = 0 }},
+		"a disk has lost it":       {`100, erases [], loses "data"`, func() { delete(r.kept.found[2], 1) }},
+
+		"too few disks":     {adopts, outnumbered},
+		"a clone of theirs": {lost, func() { outnumbered(); unadoptable() }},
+		"a clone in both":   {adopts, func() { outnumbered(); unadoptable(); own.Origin = theirs.Origin }},
+		"an unknown disk":   {`100, erases [2], loses "data"`, func() { outnumbered(); r.kept.state.Disks[2].ID++ }},
+		"an unused one": {adopts, func() {
+			outnumbered()
+			r.other.state.Disks = append(r.other.state.Disks, Disk{ID: 9})
+		}},
+		"a replaced disk": {lost, func() { outnumbered(); r.other.state.Disk(3).UUID[5]++ }},
+		"that is stale": {adopts, func() {
+			outnumbered()
+			r.other.state.Disk(1).UUID[5]++
+			theirs.Data.Member(1).InSync = false
+		}},
+
+		"no side has enough":      {shares, split},
+		"and a clone of theirs":   {shares, func() { split(); unadoptable() }},
+		"we were restored":        {`200, erases [], loses ""`, func() { split(); r.keepsRestored = true }},
+		"and cannot adopt it":     {lost, func() { split(); unadoptable(); r.keepsRestored = true }},
+		"they may have served it": {lost, func() { split(); r.other.found[2][1].Damaged = true }},
+		"they have deleted it":    {lost, func() { split(); r.other.state.Volumes = nil }},
+		"our disk is damaged":     {`100, erases [], loses "data"`, func() { split(); r.kept.found[2][1].Damaged = true }},
+		"ours are outdated": {`100, erases [], loses "data"`, func() {
+			r.kept.found[1][1].Fence, r.kept.found[2][1].Fence = 0, 0
+		}},
+	} {
+		r = newReunion(t)
+		own, theirs = r.kept.state.Volume(1), r.other.state.Volume(1)
+		c.change()
+		s, outcomes := r.decide()
+		ver := s.Volume(1).Data.Ver
+		if got := fmt.Sprintf("%d, erases %d, loses %q", ver, outcomes[0].Erased, outcomes[0].Loss); got != c.want {
+			t.Errorf("%s: version %s, want %s", name, got, c.want)
+		}
+		if (s.Floor(1) == raid.Floor{}) != (ver == 200) {
+			t.Errorf("%s: the floor is %+v", name, s.Floor(1))
+		}
+		if s.Discarded(3, 2, 1) || s.Discarded(3, 1, 0) {
+			t.Errorf("%s: disk 3 deletes another volume, or an empty one", name)
+		}
+	}
+}
+
+func TestAnAdoptedVolumeKeepsItsSettingsAndCommonExports(t *testing.T) {
+	for _, same := range []bool{false, true} {
+		r := newReunion(t)
+		own, theirs := r.kept.state.Volume(1), r.other.state.Volume(1)
+		theirs.Name, theirs.Access.Restricted, theirs.Exports = "renamed", true, make([]Export, 1)
+		if same {
+			own.Exports = theirs.Exports
+		}
+		if w := r.adopted(own); w.Name != "db" || w.Access.Restricted || len(w.Exports) != len(own.Exports) {
+			t.Errorf("%+v", w)
+		}
+	}
+}
+
+// A forced volume must not start from such a disk, as it could from a stale one.
+func TestALostVolumeForgetsItsStaleDisksOfTheOtherHistory(t *testing.T) {
+	r := newReunion(t)
+	r.kept.own, r.other.state.Volumes = raid.DiskSet{1}, nil
+	*r.kept.state.Volume(1).Data.Member(3) = raid.Member{Disk: 3, Stale: 4}
+	s, _ := r.decide()
+	if v := s.Volume(1); v.Data.Member(3).Stale != 0 || !slices.Equal(v.GivenUp, raid.DiskSet{2}) {
+		t.Errorf("%+v, abandoned: %v", v.Data.Members, v.GivenUp)
+	}
+}
+
+// Disk 1 is in the original machine, and disk 3 in a restored one.
+func TestADiskIsOnTheSideOfItsBackupOrElseItsMachine(t *testing.T) {
+	for name, x := range map[string]struct {
+		index  uint64 // of the backup, after the fork
+		on     byte
+		erased raid.DiskSet
+	}{
+		"the original history": {1, 3, raid.DiskSet{2}},
+		"before the fork":      {0, 3, raid.DiskSet{1}},
+		"on another disk":      {1, 1, raid.DiskSet{1}},
+	} {
+		c := newForkedCluster(t)
+		sources, f := c.found(0)
+		backup := c.original.stateAt(c.original.Commit - 1 + x.index)
+		sources = append(sources, Source{Copy: backup, Disk: UUID{0xD, x.on}, Machine: int(x.on - 1)})
+		f.Disks = append(f.Disks, FoundDisk{UUID: UUID{0xF}, Volumes: c.volumes[:1]}) // of no history
+		chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+		if err != nil || !slices.Equal(chosen.Outcomes[0].Erased, x.erased) {
+			t.Errorf("%s: %+v, %v", name, chosen, err)
+		}
+	}
+}
+
+func TestAHistoryIsKeptWithoutTheOtherOnesMachines(t *testing.T) {
+	c := newForkedCluster(t)
+	c.logs[0] = nil
+	d := FindDivergence(newForkedCluster(t).found(0))
+	sources, f := c.found(1)
+	sources[0].Divergence = d
+	chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+	if err != nil || chosen.Outcomes[0].Loss != LossOtherWrites {
+		t.Errorf("%+v, %v", chosen, err)
+	}
+	sources[0].Log = nil
+	for _, without := range [][]Source{nil, sources} {
+		if _, err := KeepHistory(without, f, d); err == nil {
+			t.Error("a machine without a state chooses a history")
+		}
+	}
+}
+
+func TestWhatARecoveryLosesWithImages(t *testing.T) {
+	var c *forkedCluster
+	var s *State
+	steps := func(n uint64, disks ...int) {
+		for _, i := range disks {
+			c.volumes[i].InSyncList.No = 1<<32 | n
+		}
+	}
+	for name, x := range map[string]struct {
+		change func()
+		want   Loss
+	}{
+		"no image":          {func() {}, LossNone},
+		"one image":         {func() { steps(3, 0, 1) }, LossNone},
+		"two images":        {func() { steps(3, 0) }, LossData},
+		"of an older epoch": {func() { s.Volume(1).Data.Member(1).Since, s.Volume(1).Data.Member(2).Since = 2, 2 }, LossData},
+		"all of one time":   {func() { steps(0, 0, 1, 2) }, LossNewer},
+		"a fork":            {func() { s.Volume(1).Data.Fork.Disk = 1 }, LossNewer},
+	} {
+		c = newForkedCluster(t)
+		s = c.original.committedState().State
+		steps(1, 0, 1, 2)
+		x.change()
+		_, f := c.found(0)
+		f.Disks = append(f.Disks, FoundDisk{UUID: UUID{0xF}, Volumes: c.volumes[:1]}, FoundDisk{UUID: UUID{0xD, 1}})
+		if fate := s.Fates(f)[0]; fate.Loss != x.want {
+			t.Errorf("%s: %+v", name, fate)
+		}
+	}
+}
