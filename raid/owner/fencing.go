@@ -34,7 +34,7 @@ type fencing struct {
 type diskReport struct {
 	disk raid.DiskID
 	gone bool
-	rep  *raid.Report
+	rep  *raid.Report // never nil, unless gone
 
 	restored bool // it is below the floor
 }
@@ -251,7 +251,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		}
 	}
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && insync.Has(r.disk) {
+		if !r.gone && insync.Has(r.disk) {
 			in = append(in, r)
 			if (c.forced || r.intact()) && r.rep.Commit > c.c0 {
 				c.c0 = r.rep.Commit
@@ -308,7 +308,7 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 	var in []diskReport
 	for _, r := range reports {
 		switch {
-		case r.gone || r.rep == nil || !insync.Has(r.disk):
+		case r.gone || !insync.Has(r.disk):
 		case r.restored && r.rep.Start > 0:
 			out = out.With(r.disk)
 		case !r.rep.Damaged:
@@ -330,7 +330,7 @@ func behind(v *raid.Volume, reports []diskReport) (out raid.DiskSet) {
 func damagedImages(v *raid.Volume, reports []diskReport, c0 raid.Seq) (out raid.DiskSet) {
 	undamaged := v.InSync()
 	for _, r := range reports {
-		if r.gone || r.rep == nil || !r.rep.Damaged {
+		if r.gone || !r.rep.Damaged {
 			continue
 		}
 		undamaged = undamaged.Without(r.disk)
@@ -424,7 +424,7 @@ func knownCommitted(v *raid.Volume, reports []diskReport) (c raid.Seq) {
 		c = v.Hist[n-1].End
 	}
 	for _, r := range reports {
-		if !r.gone && r.rep != nil {
+		if !r.gone {
 			c = max(c, r.rep.Commit)
 		}
 	}

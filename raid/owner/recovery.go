@@ -12,7 +12,7 @@ import (
 // list counts too, because no other disk may have it.
 func newestList(reports []diskReport) (out *raid.InSyncList) {
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && r.rep.InSyncList.Compare(out) > 0 {
+		if !r.gone && r.rep.InSyncList.Compare(out) > 0 {
 			out = r.rep.InSyncList
 		}
 	}
@@ -52,13 +52,13 @@ func contradicted(v *raid.Volume, reports []diskReport) bool {
 func trustedDisks(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why string) {
 	var here raid.DiskSet
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && !r.rep.Damaged {
+		if !r.gone && !r.rep.Damaged {
 			here = append(here, r.disk)
 		}
 	}
 	newest := newestList(reports)
 	for _, r := range reports { // every Start brings an in-sync list, so this disk has lost a newer one
-		if newest != nil && !r.gone && r.rep != nil && r.rep.Start > newest.Epoch {
+		if newest != nil && !r.gone && r.rep.Start > newest.Epoch {
 			newest = nil
 		}
 	}
@@ -99,7 +99,7 @@ func trustedDisks(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why st
 // them is on these disks. If f is empty, only old data is left, and every disk may have some.
 func begun(reports []diskReport, f raid.DiskSet) (out []raid.Epoch) {
 	for _, r := range reports {
-		if (len(f) == 0 || f.Has(r.disk)) && !r.gone && r.rep != nil && r.rep.Start > 0 {
+		if (len(f) == 0 || f.Has(r.disk)) && !r.gone && r.rep.Start > 0 {
 			out = append(out, r.rep.Start)
 		}
 	}
@@ -117,7 +117,7 @@ func unplaced(v *raid.Volume, reports []diskReport, in raid.DiskSet) (out raid.D
 		}
 	}
 	for _, r := range reports {
-		if !r.gone && r.rep != nil && r.rep.Damaged && !in.Has(r.disk) {
+		if !r.gone && r.rep.Damaged && !in.Has(r.disk) {
 			out = out.With(r.disk)
 		}
 	}

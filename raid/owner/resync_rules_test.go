@@ -38,6 +38,8 @@ func TestWhenAResyncBegins(t *testing.T) {
 		"":                   func(*Owner, *disk) {},
 		"during a handoff":   func(o *Owner, _ *disk) { o.release.on = true },
 		"after two stops":    func(o *Owner, _ *disk) { o.guard.Earlier = append(o.guard.Earlier, nil, nil) },
+		"before its Start":   func(_ *Owner, x *disk) { x.link.started = false },
+		"during a backoff":   func(o *Owner, x *disk) { x.away.rejoinNs = o.now + 1 },
 		"without sources":    func(o *Owner, _ *disk) { o.suspendedNs = 1 },
 		"before Raft drops":  func(_ *Owner, x *disk) { x.inSync = true },
 		"while it commits":   func(_ *Owner, x *disk) { x.inW = true },
@@ -192,7 +194,11 @@ func TestAResyncEndsOnlyWhenWrongParitiesAreMarked(t *testing.T) {
 		if o.resyncStep(); j.step != joinCopying {
 			t.Fatal("the resync ends before the answer")
 		}
-		j.marking, j.markFailed = 0, fails
+		j.marking, j.inFlight = 0, 1
+		if o.resyncStep(); j.step != joinCopying {
+			t.Fatal("the resync ends before its last copy")
+		}
+		j.inFlight, j.markFailed = 0, fails
 		if o.resyncStep(); (j.step == joinClosing) == fails {
 			t.Errorf("marking fails: %v, step %d", fails, j.step)
 		}
@@ -241,6 +247,85 @@ func TestACommitReusesOnlyMemoryThatNoDiskNeeds(t *testing.T) {
 		o.committed(b)
 		if free := late == 0; r.ours.Has(0) != free || (b.headers != nil) != free || r.pend[0] != nil {
 			t.Errorf("disk %d is late: reuses blocks %b and headers %v", late, r.ours, b.headers)
+		}
+	}
+}
+
+// A disk accepts a commit point only if it holds this batch.
+func TestACommitIsTiedToTheLastBatchThatADiskWasSent(t *testing.T) {
+	o, joining := rejoining()
+	o.disks[1].inW = false
+	joining.inJ, joining.chain.from = true, 11
+	for _, want := range [][]raid.Seq{{10, 0, 0}, {11, 0, 11}} {
+		o.committed(&batch{seq: o.commit + 1, disks: o.disks})
+		for i, x := range o.disks {
+			if x.chain.touch != want[i] {
+				t.Errorf("after batch %d, disk %d must hold batch %d", o.commit, x.id, x.chain.touch)
+			}
+		}
+	}
+}
+
+func TestAResyncIsAbortedIfASourceOmitsRegions(t *testing.T) {
+	for name, c := range map[string]struct {
+		extent  uint32
+		regions int
+	}{"": {0, 2}, "too few": {0, 1}, "another extent": {1, 2}} {
+		o, x := rejoining()
+		o.resyncStep()
+		j := o.joins[0]
+		o.regionsReply(x, &raid.DiskReply{ID: o.lastID}) // an old release knows of no earlier resync
+		o.resyncStep()
+		o.regionsReply(j.asked[o.lastID].x,
+			&raid.DiskReply{ID: o.lastID, Extent: c.extent, Regions: make([]raid.Seq, c.regions)})
+		if (o.joins.of(x) == j) != (name == "") {
+			t.Errorf("%q: %d resyncs", name, len(o.joins))
+		}
+	}
+}
+
+func TestUnansweredQuestionsOfAResyncAreRepeated(t *testing.T) {
+	o, x := rejoining()
+	o.resyncStep()
+	for _, questions := range []int{1, 2} { // to the disk itself, and to its sources
+		for _, ns := range []int64{heldAgainNs - 1, 1} {
+			o.fx.Requests = nil
+			o.now += ns
+			if o.resyncStep(); (len(o.fx.Requests) >= questions) != (ns == 1) {
+				t.Fatalf("%d questions: it sends %+v", questions, o.fx.Requests)
+			}
+		}
+		if questions == 1 {
+			o.regionsReply(x, &raid.DiskReply{ID: o.lastID})
+			o.resyncStep()
+		}
+	}
+}
+
+func TestADiskIsWipedOnlyIfNothingOnItCounts(t *testing.T) {
+	for _, c := range []struct {
+		stale, held    raid.Seq
+		damaged, wiped bool
+	}{{0, 0, false, true}, {0, 7, true, true}, {0, 7, false, false}, {5, 0, false, false}} {
+		o, x := rejoining()
+		o.v.Member(3).Stale, x.damaged = c.stale, c.damaged
+		o.resyncStep()
+		o.regionsReply(x, &raid.DiskReply{ID: o.lastID, Regions: []raid.Seq{c.held, 0}})
+		if (o.joins[0].step == joinWiping) != c.wiped {
+			t.Errorf("%+v: step %d", c, o.joins[0].step)
+		}
+	}
+}
+
+func TestAResyncAsksAboutEveryShardUnlessTheMissedBlocksAreKnown(t *testing.T) {
+	for _, known := range []bool{false, true} {
+		x := &disk{resyncShards: []raid.ShardRef{{Extent: 0}, {Extent: 1}, {Extent: 2}}}
+		if known {
+			x.away.missed = &missed{from: 6}
+			x.away.missed.rows.add(raid.RowKey{Extent: 2})
+		}
+		if asks := newJoin(x, 5).askHeld(0); (len(asks) == 2) != known || asks[len(asks)-1].shard.Extent != 2 {
+			t.Errorf("known: %v: %+v", known, asks)
 		}
 	}
 }

@@ -127,6 +127,9 @@ func TestForWhichDisksATakeoverWaits(t *testing.T) {
 		{"without the volume", leavesOut3, func() { late3(); c.disk[3] = nil }},
 		{"too few disks", "wait", func() { c.silence(2, 3) }},
 		{"too few for long", "release", func() { c.silence(2, 3); c.waitedNs = releaseAfterNs }},
+		{"on slow disks", "wait", func() { c.silence(2, 3); c.waitedNs, c.slackNs = releaseAfterNs, 2*releaseAfterNs }},
+		{"a needless lost disk", leavesOut3, func() { late3(); c.aliveKnown, c.v.GoneForGood = true, raid.DiskSet{3} }},
+		{"after a force", "keep [1], wipe [], 5 to 5", func() { late3(); c.stale(2, 4); c.stale(3, 4) }},
 		{"a lost disk that may return", "wait", func() {
 			late3()
 			c.silence(2)
@@ -180,6 +183,9 @@ func TestWhereATakeoverEndsTheHistory(t *testing.T) {
 			c.disk[3].Commit, c.disk[3].Damaged, c.v.Forced = 6, true, true
 		}},
 		{"a rebooted disk", keepsAll, func() { c.disk[3].BootNow[0]++ }},
+		{"that lacks a batch", "keep [1 2], wipe [], 5 to 6", func() { c.batch(2, 6, 1, 2); c.disk[3].BootNow[0]++ }},
+		{"within a recorded end", keeps6, func() { void6(); c.v.Hist[1].End++; c.batch(2, 6, 1, 2, 3) }},
+		{"unsorted records", "keep [1 2 3], wipe [], 5 to 7", func() { c.batch(2, 7, 1, 2, 3); c.batch(2, 6, 1, 2, 3) }},
 		{"two rebooted disks", keepsAll, func() { c.batch(2, 6, 1); c.disk[2].BootNow[0]++; c.disk[3].BootNow[0]++ }},
 	})
 }
@@ -196,6 +202,11 @@ func TestWhereATakeoverEndsAfterTooManyLosses(t *testing.T) {
 			c.batch(2, 7, 1)
 			c.batch(1, 9, 1)
 			void(1)
+		}},
+		{"up to an incomplete batch", "keep [1 2], wipe [], 5 to 5", func() {
+			c.v.Layout.K, c.v.Layout.M, c.v.GoneForGood, c.disk[3] = 3, 0, raid.DiskSet{3}, nil
+			c.batch(2, 7, 2)
+			c.batch(2, 9, 1, 2)
 		}},
 		{"a damaged disk's seq", "keep [1], wipe [3], 8 to 8", func() { lose(); c.disk[3].Commit = 8 }},
 		{"a stale disk's seq", "keep [1], wipe [3], 8 to 8", func() { lose(); c.stale(2, 8); c.v.Member(1).Stale = 9 }},
@@ -263,6 +274,7 @@ func TestWhichDisksARecoveredVolumeTrusts(t *testing.T) {
 		{"a disk that was resynced", keepsAll, func() { c.stale(3, 4); c.stale(2, 4) }},
 		{"a disk that has not started", keepsAll, func() { c.list(9, 0, 1, 2, 3); c.list(2, 0, 3) }},
 		{"a disk without the volume", leavesOut3, func() { c.disk[3] = nil }},
+		{"a late stale disk", "wait", func() { c.stale(3, 4); c.silence(3); c.waitedNs = 0 }},
 		{"an accepted loss", wipes3, func() { c.silence(3); c.v.Forced = true }},
 		{"and a damaged disk", wipes3, func() { c.disk[3].Damaged, c.v.Forced = true, true }},
 		{"a second recovery", wipes3, func() { c.list(1<<21, 0, 1, 2, 3); c.silence(3) }},
@@ -348,6 +360,89 @@ func TestAReportOfAReplacedDiskIsIgnored(t *testing.T) {
 		f.take(&raid.DiskReply{Kind: raid.RepReport, Report: &raid.Report{}, Disk: 1, ID: id})
 		if f.lacks(1) == counts {
 			t.Errorf("the reply to request %d counts: %v", id, !counts)
+		}
+	}
+}
+
+// candidate returns an owner that is connected to the disks that are not silent.
+func (c *takeoverCase) candidate() *Owner {
+	o := New(Config{}, c.v, second)
+	o.SetFloor(c.floor)
+	o.KeepInSyncLists(second)
+	o.RecordWatermarks()
+	o.NodeAlive(second, nil)
+	for d := range c.disk {
+		o.Connected(second, d, true)
+	}
+	return o
+}
+
+// answer lets time pass, and lets some disks report. It returns the disks that were then fenced.
+func (c *takeoverCase) answer(o *Owner, ns int64, disks ...raid.DiskID) (fenced raid.DiskSet, fx *Effects) {
+	for _, d := range disks {
+		o.Reply(o.now, &raid.DiskReply{Kind: raid.RepReport, Vol: c.v.ID, Epoch: c.v.Epoch, Disk: d, Report: c.disk[d]})
+	}
+	o.Tick(o.now + ns)
+	fx = o.Turn()
+	for _, r := range fx.Requests {
+		if _, ok := r.(*raid.ReqFence); ok {
+			fenced = fenced.With(r.Env().Disk)
+		}
+	}
+	return fenced, fx
+}
+
+func TestWhenACandidateAsksAgain(t *testing.T) {
+	var c takeoverCase
+	c.reset()
+	c.images(1, 2)
+	c.silence(3)
+	o := c.candidate()
+	expect := func(ns int64, reporting, want raid.DiskSet) {
+		t.Helper()
+		if fenced, _ := c.answer(o, ns, reporting...); !slices.Equal(fenced, want) {
+			t.Fatalf("it asks %v, want %v", fenced, want)
+		}
+	}
+	expect(0, nil, raid.DiskSet{1, 2})
+	expect(retryNs-1, raid.DiskSet{1}, nil)
+	o.Reply(o.now, &raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackGone, Vol: c.v.ID, Epoch: c.v.Epoch, Disk: 2})
+	expect(1, nil, raid.DiskSet{2})
+	o.NodeDead(o.now, raid.DiskSet{3})
+	expect(1, raid.DiskSet{2}, nil) // only an operator can help, who may undo the restore
+	expect(second-1, nil, nil)
+	expect(1, nil, raid.DiskSet{1, 2})
+}
+
+func TestOnlyItsOwnActivateMakesAnOwnerActive(t *testing.T) {
+	var c takeoverCase
+	for _, x := range []struct {
+		proposed, forced bool
+		end              raid.Seq
+	}{{true, false, 5}, {true, true, 5}, {true, false, 6}, {false, false, 5}} {
+		c.reset()
+		c.stale(3, 4)
+		c.v.Forced = x.forced
+		o := c.candidate()
+		command := raid.VolumeCommand{Kind: raid.CmdActivate, Epoch: 3, F: raid.DiskSet{1, 2}}
+		if x.proposed {
+			_, fx := c.answer(o, 0, 1, 2, 3)
+			if command = fx.Proposals[0]; !slices.Equal(command.Begun, []raid.Epoch{2}) {
+				t.Errorf("it proposes %+v", command)
+			}
+		}
+		command.End = x.end
+		v, _ := c.v.Apply(command)
+		o.SetVolume(o.now, v)
+		var trusted raid.DiskSet // although they may be damaged
+		for _, r := range o.Turn().Requests {
+			if start, ok := r.(*raid.ReqStart); ok && start.Forced {
+				trusted = trusted.With(start.Disk)
+			}
+		}
+		if (o.State() == raid.OwnerActive) != (x.proposed && x.end == 5) || o.guard.Violation() != nil ||
+			slices.Equal(trusted, command.F) != x.forced {
+			t.Errorf("%+v: %v, forces the Start of %v", x, o.State(), trusted)
 		}
 	}
 }
