@@ -37,6 +37,7 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		discards = `100, erases [3], loses "other_writes"`
 		adopts   = `200, erases [1], loses ""`
 		shares   = `100, erases [], loses ""`
+		tooFew   = `100, erases [], loses "data"`
 		lost     = `100, erases [2 3], loses "data"`
 	)
 	for name, c := range map[string]struct {
@@ -57,7 +58,7 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"a later Activate vouches": {keeps, func() { below(); r.kept.state.Recoveries.Floors[0].Epoch++ }},
 		"a disk without a list":    {keeps, func() { r.kept.found[2][1].InSyncList = nil }},
 		"a disk that is not used":  {keeps, func() { delete(r.kept.found[2], 1); own.Data.Member(2).Since = 0 }},
-		"a disk has lost it":       {`100, erases [], loses "data"`, func() { delete(r.kept.found[2], 1) }},
+		"a disk has lost it":       {tooFew, func() { delete(r.kept.found[2], 1) }},
 
 		"too few disks":     {adopts, outnumbered},
 		"a clone of theirs": {lost, func() { outnumbered(); unadoptable() }},
@@ -80,8 +81,8 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"and cannot adopt it":     {lost, func() { split(); unadoptable(); r.keepsRestored = true }},
 		"they may have served it": {lost, func() { split(); r.other.found[2][1].Damaged = true }},
 		"they have deleted it":    {lost, func() { split(); r.other.state.Volumes = nil }},
-		"our disk is damaged":     {`100, erases [], loses "data"`, func() { split(); r.kept.found[2][1].Damaged = true }},
-		"ours are outdated": {`100, erases [], loses "data"`, func() {
+		"ours is damaged":         {tooFew, func() { split(); r.kept.found[2][1].Damaged = true }},
+		"ours are outdated": {tooFew, func() {
 			r.kept.found[1][1].Fence, r.kept.found[2][1].Fence = 0, 0
 		}},
 	} {
@@ -170,7 +171,7 @@ func TestAHistoryIsKeptWithoutTheOtherOnesMachines(t *testing.T) {
 
 func TestWhatARecoveryLosesWithImages(t *testing.T) {
 	var c *forkedCluster
-	var s *State
+	var db *raid.Volume
 	steps := func(n uint64, disks ...int) {
 		for _, i := range disks {
 			c.volumes[i].InSyncList.No = 1<<32 | n
@@ -183,12 +184,13 @@ func TestWhatARecoveryLosesWithImages(t *testing.T) {
 		"no image":          {func() {}, LossNone},
 		"one image":         {func() { steps(3, 0, 1) }, LossNone},
 		"two images":        {func() { steps(3, 0) }, LossData},
-		"of an older epoch": {func() { s.Volume(1).Data.Member(1).Since, s.Volume(1).Data.Member(2).Since = 2, 2 }, LossData},
+		"of an older epoch": {func() { db.Member(1).Since, db.Member(2).Since = 2, 2 }, LossData},
 		"all of one time":   {func() { steps(0, 0, 1, 2) }, LossNewer},
-		"a fork":            {func() { s.Volume(1).Data.Fork.Disk = 1 }, LossNewer},
+		"a fork":            {func() { db.Fork.Disk = 1 }, LossNewer},
 	} {
 		c = newForkedCluster(t)
-		s = c.original.committedState().State
+		s := c.original.committedState().State
+		db = s.Volume(1).Data
 		steps(1, 0, 1, 2)
 		x.change()
 		_, f := c.found(0)

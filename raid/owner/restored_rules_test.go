@@ -50,7 +50,7 @@ func TestWhatATakeoverDoesWithImages(t *testing.T) {
 	})
 }
 
-// fork stops a mirror: epoch 2 has ended at batch 5 without disk 1, which knows that 6 is committed.
+// fork stops a mirror: epoch 2 has ended at batch 5 without disk 1, which has committed batch 6.
 func (c *takeoverCase) fork() {
 	c.mirror()
 	c.v.Epoch, c.v.LastActive, c.v.ProtectedFrom = 4, 3, 1
@@ -91,7 +91,7 @@ func TestWhenATakeoverRewinds(t *testing.T) {
 	const rewinds = "keep [1 2], wipe [], 5 to 5"
 	c.check(t, false, []takeoverRow{
 		{"to the original side", "keep [1], wipe [], 6 to 6", original},
-		{"which has no write of its own", "release", func() { original(); c.disk[1].Commit, c.disk[1].Records = 5, nil }},
+		{"which has nothing new", "release", func() { original(); c.disk[1].Commit, c.disk[1].Records = 5, nil }},
 		{"to a disk of an earlier epoch", "release", func() { original(); c.list(1, 0, 1); c.v.Hist[0].End = 6 }},
 		{"a fork during a cutover", "release", func() { c.fork(); c.v.Swapped = true }},
 		{"to stale disks", rewinds, old},

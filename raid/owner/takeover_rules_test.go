@@ -185,7 +185,7 @@ func TestWhereATakeoverEndsTheHistory(t *testing.T) {
 		{"a rebooted disk", keepsAll, func() { c.disk[3].BootNow[0]++ }},
 		{"that lacks a batch", "keep [1 2], wipe [], 5 to 6", func() { c.batch(2, 6, 1, 2); c.disk[3].BootNow[0]++ }},
 		{"within a recorded end", keeps6, func() { void6(); c.v.Hist[1].End++; c.batch(2, 6, 1, 2, 3) }},
-		{"unsorted records", "keep [1 2 3], wipe [], 5 to 7", func() { c.batch(2, 7, 1, 2, 3); c.batch(2, 6, 1, 2, 3) }},
+		{"unsorted", "keep [1 2 3], wipe [], 5 to 7", func() { c.batch(2, 7, 1, 2, 3); c.batch(2, 6, 1, 2, 3) }},
 		{"two rebooted disks", keepsAll, func() { c.batch(2, 6, 1); c.disk[2].BootNow[0]++; c.disk[3].BootNow[0]++ }},
 	})
 }
