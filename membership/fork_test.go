@@ -43,6 +43,9 @@ func TestOnlyThePresentOwnerRaisesAFloor(t *testing.T) {
 	if got := s.Volume(1).Data.Member(3).Watermark; got != (raid.Watermark{Epoch: 1, Steps: 5}) {
 		t.Errorf("the absent disk has the watermark %+v", got)
 	}
+	if len(s.Recoveries.Floors.without(0)) != 1 {
+		t.Error("deleting another volume removes the floor")
+	}
 	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 2}))
 	m.must(1, &Delete{Vol: 1, Epoch: 2, Ver: m.s.Volume(1).Data.Ver})
 	if len(m.s.Recoveries.Floors) > 0 {

@@ -56,7 +56,8 @@ func TestForksDiverge(t *testing.T) {
 			t.Fatalf("%v is not noticed", c)
 		}
 		for _, d := range []*Divergence{NewDivergence(a, b), NewDivergence(b, a)} {
-			d = d.With(b.History, "n2", "n3").With(image, "n4").With(a.History, "n5", "not a name")
+			d = d.With(History{}, "n6").With(b.History, "n2", "n3").With(image, "n4")
+			d = d.With(a.History, "n5", "not a name")
 			if !slices.Equal(d.Restored.Nodes, []string{"n2", "n3"}) ||
 				!slices.Equal(d.Original.Nodes, []string{"n1", "n5"}) || d.Fork().AfterMs != 1 {
 				t.Errorf("%v: %v went back to %d, unlike %v", c, d.Restored.Nodes, d.Fork().AfterMs, d.Original.Nodes)
@@ -142,8 +143,13 @@ func TestALedgerListsEachKeyOnceAndOnlyGainsSignatures(t *testing.T) {
 	first := withMembers(t, &State{FeatureLevel: MaxFeatureLevel}, 1, 2)
 	s := withMembers(t, first, 1, 3)
 	l := s.Credentials.Ledger
-	if got := l.with([]Node{{}, s.Nodes[0]}); len(got) != 3 || s.Retired(keyHolder(9).public()) {
-		t.Errorf("%d keys, or a stranger's is retired", len(got))
+	if got := l.with([]Node{{}, s.Nodes[0]}); len(got) != 3 {
+		t.Errorf("%d keys", len(got))
+	}
+	for k, want := range map[keyHolder]bool{1: false, 2: true, 9: false} {
+		if s.Retired(k.public()) != want {
+			t.Errorf("key %d is retired: %v", k, !want)
+		}
 	}
 	if full := make(KeyLedger, maxLedgerKeys); len(full.with(s.Nodes)) != maxLedgerKeys {
 		t.Error("the ledger does not fit into a handshake")
@@ -161,6 +167,9 @@ func TestTheLedgerBeginsWithTheUpgradeAndFollowsJoins(t *testing.T) {
 	m.rejects(&SignLedger{}, ErrFeature)
 	m.s.FeatureLevel++
 	m.must(1, &Barrier{})
+	if h := m.s.History(); h.Marks[0].After != m.s.Applied-1 {
+		t.Errorf("the history begins with %+v", h)
+	}
 	keys := len(m.s.Credentials.Ledger)
 	m.must(1, &NodeJoin{Name: "n2", Public: PublicKey{2}, Node: infoAt(2, MaxFeatureLevel)})
 	if l := m.s.Credentials.Ledger; keys != 1 || len(l) != 2 {

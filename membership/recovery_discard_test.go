@@ -74,6 +74,11 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 			r.other.state.Disk(1).UUID[5]++
 			theirs.Data.Member(1).InSync = false
 		}},
+		"that has a spare": {`200, erases [1], loses "own_writes"`, func() {
+			r.kept.own, r.other.own = nil, theirs.Whole()
+			r.other.state.Disk(1).UUID[5]++
+			theirs.Data.Member(1).InSync = false
+		}},
 
 		"no side has enough":      {shares, split},
 		"and a clone of theirs":   {shares, func() { split(); unadoptable() }},
@@ -96,6 +101,9 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		}
 		if (s.Floor(1) == raid.Floor{}) != (ver == 200) {
 			t.Errorf("%s: the floor is %+v", name, s.Floor(1))
+		}
+		if v := s.Volume(1); len(v.GivenUp) > 0 && outcomes[0].Loss != LossData {
+			t.Errorf("%s: the disks %v are abandoned", name, v.GivenUp)
 		}
 		if s.Discarded(3, 2, 1) || s.Discarded(3, 1, 0) {
 			t.Errorf("%s: disk 3 deletes another volume, or an empty one", name)
@@ -171,12 +179,14 @@ func TestAHistoryIsKeptWithoutTheOtherOnesMachines(t *testing.T) {
 
 func TestWhatARecoveryLosesWithImages(t *testing.T) {
 	var c *forkedCluster
+	var s *State
 	var db *raid.Volume
 	steps := func(n uint64, disks ...int) {
 		for _, i := range disks {
 			c.volumes[i].InSyncList.No = 1<<32 | n
 		}
 	}
+	discard := func() { s.Recoveries.Discards = withDiscard(nil, db.Disks(), 1, 2) }
 	for name, x := range map[string]struct {
 		change func()
 		want   Loss
@@ -186,10 +196,11 @@ func TestWhatARecoveryLosesWithImages(t *testing.T) {
 		"two images":        {func() { steps(3, 0) }, LossData},
 		"of an older epoch": {func() { db.Member(1).Since, db.Member(2).Since = 2, 2 }, LossData},
 		"all of one time":   {func() { steps(0, 0, 1, 2) }, LossNewer},
+		"discarded":         {discard, LossData},
 		"a fork":            {func() { db.Fork.Disk = 1 }, LossNewer},
 	} {
 		c = newForkedCluster(t)
-		s := c.original.committedState().State
+		s = c.original.committedState().State
 		db = s.Volume(1).Data
 		steps(1, 0, 1, 2)
 		x.change()
@@ -198,5 +209,29 @@ func TestWhatARecoveryLosesWithImages(t *testing.T) {
 		if fate := s.Fates(f)[0]; fate.Loss != x.want {
 			t.Errorf("%s: %+v", name, fate)
 		}
+	}
+}
+
+// The first machine has a backup that lags behind the logs, and the last one has lost its log.
+func TestTheNewestStateOfAHistoryIsKept(t *testing.T) {
+	c := newForkedCluster(t)
+	longer := logOf(t, c.original.stateAt(c.original.Commit-1).State, 1, 2, &Barrier{}, &Barrier{})
+	c.logs = []*Log{longer, c.restored, longer}
+	sources, f := c.found(0)
+	sources[0], sources[2] = Source{Copy: longer.stateAt(longer.Commit - 1)}, sources[0]
+	chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+	if err != nil || chosen.Copy.Index != longer.Commit || !slices.Equal(chosen.Outcomes[0].Erased, raid.DiskSet{2}) {
+		t.Errorf("%+v, %v", chosen, err)
+	}
+	if longer.stateAt(1) != nil || longer.stateAt(longer.Commit+1) != nil {
+		t.Error("the log has a state beyond its ends")
+	}
+}
+
+func TestARecoveredClusterDoesNotDivergeFromItsAncestor(t *testing.T) {
+	sources, f := newForkedCluster(t).found(0)
+	recovered := mustRecover(t, sources[0].Log.committedState().State, f)
+	if d := FindDivergence(append(sources, Source{Copy: &Backup{State: recovered}}), f); d != nil {
+		t.Errorf("%+v", d)
 	}
 }

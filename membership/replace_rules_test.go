@@ -1,9 +1,12 @@
 package membership
 
 import (
+	"errors"
 	"reflect"
 	"strings"
 	"testing"
+
+	"clade/raid"
 )
 
 // lostNode3 returns a cluster whose node 3 has died, and the command that replaces the node.
@@ -88,6 +91,47 @@ func TestASuccessorInheritsOnlyAnOperatorsDrain(t *testing.T) {
 		m.must(1, c)
 		if m.s.Node(4).Draining != want {
 			t.Errorf("drains %b: want draining to be %v", drains, want)
+		}
+	}
+}
+
+func TestASuccessorIsNotAwaitedTwiceAndLeavesADetachedDiskAlone(t *testing.T) {
+	for _, x := range []struct {
+		term          raid.Term
+		awaited, want int
+	}{{1, 5, 6}, {0, 5, 5}, {1, 0, 0}} {
+		m, old, c := lostNode3(t)
+		old.Term, c.Old.Term, m.s.Defaults.AwaitedNodes = x.term, x.term, x.awaited
+		m.s.Disk(3).State = DiskDetached
+		if m.must(1, c); m.s.Defaults.AwaitedNodes != x.want || m.s.Disk(3).State != DiskDetached {
+			t.Errorf("%+v: %d nodes are awaited, disk %+v", x, m.s.Defaults.AwaitedNodes, m.s.Disk(3))
+		}
+	}
+}
+
+func TestWhenASpareReplacesADisk(t *testing.T) {
+	var m *machine
+	var c UseSpare
+	for name, test := range map[string]struct {
+		prepare func()
+		want    error
+	}{
+		"its node is up":          {func() { m.s.Node(3).Held = true }, ErrInUse},
+		"and it has failed":       {func() { m.s.Node(3).Held, m.s.Disk(3).State = true, DiskFailed }, nil},
+		"its node retires":        {func() { m.s.Node(3).Draining, m.s.Node(3).Retires = true, true }, nil},
+		"it is still in sync":     {func() { m.s.Volume(1).Data.Member(3).InSync = true }, ErrStillInSync},
+		"it has no shards":        {func() { c.Disk = 8 }, nil},
+		"it was replaced since":   {func() { m.s.Disk(3).AttachGen++ }, ErrTerm},
+		"it is unknown":           {func() { c.Disk = 99 }, ErrNotFound},
+		"an unknown spare":        {func() { c.Spare = 99 }, ErrNotFound},
+		"with orphaned data":      {func() { m.s.Disk(9).OrphanedMiB = 1 }, ErrInUse},
+		"a small spare":           {func() { m.s.Disk(9).CapacityMiB = 1 }, ErrNoSpace},
+		"an earlier release runs": {func() { m.s.FeatureLevel = int(CapSpares) - 1 }, ErrNotRelease},
+	} {
+		m, c = spared(t), UseSpare{Disk: 3, Gen: 1, Spare: 9, SpareGen: 1}
+		test.prepare()
+		if r := m.apply(1, &c); !errors.Is(r.Err, test.want) {
+			t.Errorf("%s: %v, want %v", name, r.Err, test.want)
 		}
 	}
 }

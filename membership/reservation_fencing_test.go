@@ -160,3 +160,16 @@ func TestFenceTokensReadmitOnlyPreviousHosts(t *testing.T) {
 	m.change(&VolumeDetach{Vol: 1, Everybody: true})
 	expect("x", false)
 }
+
+// A target drops these when it aborts a preempted host's commands, and needs no grant for reports.
+func TestWhichActionsMayRegisterOrOnlyReport(t *testing.T) {
+	for action, want := range map[ReservationAction]string{
+		ReservationRegister: "true false", ReservationRejoin: "true false", ReservationReplace: "true false",
+		ReservationUnregister: "false false", ReservationReport: "false true", ReservationHosts: "false true",
+	} {
+		q := ReservationRequest{Action: action, IgnoreKey: true}
+		if got := fmt.Sprint(q.MayRegister(), action.Reports()); got != want {
+			t.Errorf("%s: %s, want %s", action, got, want)
+		}
+	}
+}
