@@ -49,7 +49,7 @@ var adviceStories = map[string]struct {
 			"volume clone weak@a copy --layout 2+1 --domain disk", "clone-parity", "volume flatten e7.2"},
 		{"disk detach 3 -y; disk replace 3 $WORK/d --size 64MiB --give-up weak", "volume-1",
 			"volume delete e7.1|-y"},
-		{"disk detach 2 -y; await degraded:", "disk-2", "disk replace 2|$WORK/e --size 64MiB"},
+		{"await HEALTHY; disk detach 2 -y; await degraded:", "disk-2", "disk replace 2|$WORK/e --size 64MiB"},
 	}},
 	"nodes": {threeNodes, []remedy{
 		{"drain n2", "node-2-drain", "drain --undo n2"},
