@@ -105,8 +105,9 @@ func Void(hist []HistRange, e Epoch) bool {
 	return closed && end == 0
 }
 
-// Discarded reports whether a batch that committed in epoch e is beyond the end of that epoch. A
-// disk may have written it in place, where no resync would look for it.
+// Discarded reports whether a disk's commit point in epoch e is beyond the end of that epoch. The
+// disk may have written such batches in place, where no resync would look for them. Even if it took
+// no part in them, it would take the next batches with those seqs for committed.
 func Discarded(hist []HistRange, e Epoch, committed Seq) bool {
 	end, closed := EndOf(hist, e)
 	return closed && end > 0 && committed > end && !rule.Off("DISCARDED")

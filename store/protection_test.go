@@ -31,3 +31,15 @@ func TestCommitsBeyondTheHistoryAreKeptUntilTheirLossIsAccepted(t *testing.T) {
 		t.Fatalf("the disk is not resynced from scratch: %+v", out)
 	}
 }
+
+// The disk has taken no part in batch 2, and only knows that it has committed.
+func TestADiscardedCommitPointDamagesADisk(t *testing.T) {
+	u := newVolume(t, disktest.New(64<<20, 1))
+	u.prepare(7, 0, 0, rec(1, 1, 0, 0))
+	u.do(&raid.ReqCommit{Envelope: raid.Envelope{Epoch: 1, Stream: 1}, Commit: 2, Touch: 1})
+	out := u.do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2, Stream: 1}, Since: 1, End: 1, ProtectedFrom: 2,
+		Hist: []raid.HistRange{{From: 1, To: 1, End: 1}}})
+	if len(out) == 0 || out[0].Kind != raid.RepStarted || !out[0].Damaged {
+		t.Fatalf("the disk is not resynced from scratch: %+v", out)
+	}
+}

@@ -221,7 +221,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	// It has lost something that it acknowledged in this epoch (B: C26), or knows an epoch that Raft has forgotten (A.4 Unsure).
 	gone := r.Acked > v.endseq() || r.Acked > 0 && r.Epoch > v.start || v.inSyncList.Forgotten(d.super.Disk, r.Since)
 	gone = gone || r.Watermark.Above(v.endseq(), v.inSyncList)
-	gone = gone || raid.Discarded(r.Hist, v.start, min(v.commit, v.endseq()))
+	gone = gone || raid.Discarded(r.Hist, v.start, v.commit)
 	damaged := (v.damaged || gone || v.liar(r.Since) || v.strayed(r) || v.without(r.Shards)) && (!r.Forced || v.wiping)
 	if damaged {
 		v.held = held{}

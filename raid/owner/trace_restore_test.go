@@ -248,6 +248,35 @@ func theRestoredSideIsKept(t testing.TB) {
 	tr.heal()
 }
 
+// A takes no part in the discarded batches, but knows their commit point. If A kept that point, it
+// would write an uncommitted batch in place, and the row's parity would not match.
+func TestADiscardedCommitPointIsForgotten(t *testing.T) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	b, c := tr.disk(diskB).Copy(), tr.disk(diskC).Copy()
+	for i := range 9 {
+		w.write(1, byte(10+i))
+	}
+	tr.pass(2 * second)
+	w.kill()
+	tr.disks[diskB-1], tr.disks[diskC-1] = b, c
+	tr.lose(diskA)
+	w = tr.serve()
+	tr.restore(diskA)
+	tr.pass(5 * second)
+	w.recordFork()
+	w = tr.keep()
+	tr.want = map[int]byte{0: 1, 1: 0}
+	tr.heal()
+
+	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskC }
+	w.begin(0, 5)
+	tr.run()
+	tr.applyOn(diskA)
+	w.kill()
+	delete(tr.want, 0)
+	tr.heal()
+}
+
 func aFailoverPrecedesTheWipeOfADiscardedSide(t testing.TB) {
 	tr, w := forkedMirror(t, 1)
 	w.recordFork()

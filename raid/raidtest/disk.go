@@ -148,7 +148,7 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 		return rep
 	}
 	upto := m.commit
-	m.damaged = m.damaged || raid.Discarded(r.Hist, m.start, min(m.commit, m.endseq()))
+	m.damaged = m.damaged || raid.Discarded(r.Hist, m.start, m.commit)
 	m.damaged = m.damaged || m.inSyncList.Forgotten(m.id, r.Since) || r.Watermark.Above(m.endseq(), m.inSyncList)
 	switch {
 	case r.Epoch > m.start:
