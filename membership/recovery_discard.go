@@ -112,7 +112,7 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 		restored, original = original, restored
 	}
 	old := restored.volume(v)
-	neverServed := w != nil && restored.complete(old) && !restored.holds(old, restored.own)
+	neverServed := w != nil && restored.neverServed(old, r.atFork)
 	adoptable := r.adopted(v) != nil && !rule.Off("KEEP_FALLBACK")
 	switch {
 	case r.kept.holds(v, r.kept.own):
@@ -122,7 +122,7 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 		return r.other, false, lossUnless(r.kept.unchanged(v, r.atFork), LossOwnWrites)
 	case neverServed && (adoptable || original == r.kept) && !rule.Off("KEEP_SHARED"):
 		row := original.volume(v)
-		return original, true, lossUnless(original.complete(row) && original.holds(row, row.Whole()), LossData)
+		return original, true, lossUnless(original.holds(row, row.Whole()), LossData)
 	}
 	return r.kept, false, LossData
 }

@@ -177,6 +177,26 @@ func (b *branch) complete(v *Volume) bool {
 	})
 }
 
+// neverServed reports whether this history has always had too few current disks to serve a volume.
+// A missing or damaged disk may have been current. But a takeover also marks an image as damaged
+// if the image predates the last epoch that both histories share.
+func (b *branch) neverServed(v *Volume, atFork *Backup) bool {
+	var shared *Volume
+	if atFork != nil {
+		shared = atFork.State.Volume(v.ID())
+	}
+	sameEpoch := shared != nil && shared.Data.LastActive == v.Data.LastActive
+	unknown := func(d raid.DiskID) bool {
+		x := b.found[d][v.ID()]
+		if x == nil {
+			return true
+		}
+		image := sameEpoch && (x.InSyncList == nil || x.InSyncList.Epoch < v.Data.LastActive)
+		return x.Damaged && !image
+	}
+	return !slices.ContainsFunc(v.Whole(), unknown) && !b.holds(v, b.own)
+}
+
 // unchanged reports whether this history has certainly not written to a volume since the fork.
 func (b *branch) unchanged(v *Volume, atFork *Backup) bool {
 	if atFork == nil || v == nil {

@@ -69,6 +69,8 @@ func TestKeepingAHistory(t *testing.T) {
 			func(c *forkedCluster) { c.logs[2] = nil }, 0, LossData, raid.DiskSet{2, 3}},
 		"a damaged disk": {
 			func(c *forkedCluster) { c.volumes[2].Damaged = true }, 1, LossData, raid.DiskSet{1}},
+		"an image that a takeover has marked as damaged": {
+			func(c *forkedCluster) { c.volumes[2].Damaged, c.volumes[2].InSyncList.Epoch = true, 0 }, 0, LossNone, nil},
 		"a disk below the floor": {
 			func(c *forkedCluster) { c.volumes[2].LastSeq-- }, 0, LossNone, nil},
 		"a disk without the epoch": {
