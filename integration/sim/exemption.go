@@ -47,6 +47,7 @@ const (
 	liarHasLeft
 	dueToGrow
 	lateZeros
+	twoHistories
 	exemptionKinds
 )
 
@@ -87,6 +88,7 @@ var exemptionNames = [exemptionKinds]string{
 	liarHasLeft:          "disk leaves a volume before its lost writes are noticed",
 	dueToGrow:            "pool was due to grow before it was defragmented",
 	lateZeros:            "write of zeros is answered after a reservation's fence",
+	twoHistories:         "only ledgers judge a restore that may have forked",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -183,6 +183,15 @@ var diskExemptions = map[exemption]exemptionCase{
 }
 
 var finalExemptions = map[exemption]exemptionCase{
+	twoHistories: {"has lost write", func(t *testing.T, legal bool) (string, *exemptions) {
+		r := restoreStory(t, 2, 1, 1, func(hosts []*host) restorePlan {
+			if !legal {
+				loseAWriteAfterAFork(hosts[0].w)
+			}
+			return restorePlan{restored: hosts[1:2], outage: powerFails}
+		})
+		return r.failure, r.exempt
+	}},
 	leakedBlock: predicateCase(func(b *badState, legal bool) bool {
 		b.mv.Pool = &membership.Pool{Parts: []uint64{128}}
 		excused := func(allocated byte, referenced bool) bool {

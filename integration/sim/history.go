@@ -122,6 +122,7 @@ type history struct {
 	// rolledBack says that a group or a machine was rolled back. The load then judges the reads.
 	rolledBack bool
 	forked     bool // a restore may have begun a second history
+	apart      bool // and the two sides have yet to meet
 
 	n        uint64
 	answered uint64

@@ -109,7 +109,7 @@ func (c *invariants) afterStep(p *process, event bool) {
 // oneServes checks I8: at one instant at most one process finds its lease valid and the serving rule true for a volume. A stopped process counts,
 // because it could go on at any moment.
 func (c *invariants) oneServes() {
-	if c.w.history.strict || c.w.history.forked { // clocks that stand make leases worthless: disks are asked instead
+	if c.w.history.strict || c.w.history.apart { // clocks that stand make leases worthless: disks are asked instead
 		return
 	}
 	seen := map[raid.VolumeID]int{}
@@ -205,7 +205,7 @@ func (c *invariants) closed(k ownerKey, end raid.Seq) {
 
 // request checks what an owner asks of a disk.
 func (c *invariants) request(r raid.DiskRequest) {
-	if r, ok := r.(*raid.ReqPrepare); ok && !c.w.history.forked {
+	if r, ok := r.(*raid.ReqPrepare); ok && c.w.history.single() {
 		c.sent(r)
 	}
 }

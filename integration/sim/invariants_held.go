@@ -172,7 +172,7 @@ func (c *invariants) follow(s *membership.State) {
 // stale.
 func (c *invariants) everything() {
 	for _, v := range c.latest {
-		if c.w.operator.doomed[v.ID()] || c.w.history.forked {
+		if c.w.operator.doomed[v.ID()] || !c.w.history.single() {
 			continue
 		}
 		for i := range v.Data.Members {

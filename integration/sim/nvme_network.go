@@ -188,7 +188,7 @@ func (f *fabric) send(p *process, outputs []target.Output) {
 		if cmd == nil {
 			continue
 		}
-		if !f.w.history.forked {
+		if f.w.history.single() {
 			q.judge(cmd)
 		}
 		q.toHost.push(func() {

@@ -330,7 +330,7 @@ func (p *process) ready() {
 	if p.crashInEffects {
 		n = p.rnd.IntN(n + 1)
 	}
-	if !p.w.history.forked {
+	if p.w.history.single() {
 		p.judgeFrames(r.Frames)
 	}
 	p.w.fabric.send(p, r.NVMe)

@@ -307,11 +307,11 @@ func (r *restorer) startMachines() {
 }
 
 // fork starts the machines after a restore that may begin a second history. The usual checks assume
-// a single one, so they end here, and only the ledgers judge the rest.
+// a single one, so they end here. The ledgers judge the rest, and I8 once the sides have met.
 func (r *restorer) fork() {
 	w := r.w
 	w.history.judge()
-	w.history.rolledBack, w.history.forked = true, true
+	w.history.rolledBack, w.history.forked, w.history.apart = true, true, true
 	for _, l := range r.ledgers {
 		l.fork = r.evidence(l.vol)
 		w.note("volume %d: %+v", l.vol, *l.fork)
@@ -321,6 +321,7 @@ func (r *restorer) fork() {
 		l.fork.metNs = w.sched.nowNs + meetNs
 	}
 	w.sleep(meetNs)
+	w.history.apart = false
 	if r.faults && r.rnd.chance(0.4) { // the nodes must remember what they have found
 		for _, h := range w.hosts {
 			h.powerLoss(r.rnd.between(1, 3000) * ms)
@@ -388,4 +389,7 @@ func (r *restorer) reinstall(h *host) {
 }
 
 // judged reports whether the checks that assume a single history apply to a process.
-func (p *process) judged() bool { return p.current() && !p.w.history.forked }
+func (p *process) judged() bool { return p.current() && p.w.history.single() }
+
+// single reports whether epochs and seqs still identify batches, as most checks assume.
+func (h *history) single() bool { return !h.exempt.when(twoHistories, h.forked) }

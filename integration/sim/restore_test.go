@@ -2,7 +2,6 @@ package sim
 
 import (
 	"cmp"
-	"strings"
 	"testing"
 
 	"clade/cluster/core/wire"
@@ -104,17 +103,13 @@ func TestNoSpareReplacesADiskOfAForkedVolume(t *testing.T) {
 	printRun(t, runSeed(t, 10000000009182, options{features: featRestore}))
 }
 
-func TestTheLedgerNoticesALostWrite(t *testing.T) {
-	r := restoreStory(t, 1, 1, 1, func(hosts []*host) restorePlan {
-		w := hosts[0].w
-		l := w.startLedger(w.shape.volumes[0])
-		l.awaitWrite()
-		l.paused = true
-		l.unused[0].value, l.unused[0].ackedNs = 1, w.sched.nowNs
-		l.audit()
-		return restorePlan{}
-	})
-	if !strings.Contains(r.failure, "has lost write") {
-		t.Errorf("the run ends with %q", r.failure)
-	}
+// loseAWriteAfterAFork audits a volume that lacks an acknowledged write from before the images.
+func loseAWriteAfterAFork(w *world) {
+	l := w.startLedger(w.shape.volumes[0])
+	l.awaitWrite()
+	l.paused = true
+	l.unused[0].value, l.unused[0].ackedNs = 1, w.sched.nowNs
+	w.history.forked = true
+	l.fork = &ledgerFork{imageNs: w.sched.nowNs + 1}
+	l.audit()
 }
