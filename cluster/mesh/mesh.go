@@ -59,6 +59,9 @@ const (
 	lastsNs = int64(time.Second)
 	// lowerWaits is how long the node with the smaller id waits for the other one to connect, so that they do not both connect at once.
 	lowerWaits = 300 * time.Millisecond
+	// lowerWaitsFirst applies after a start. A voter that is already running must be heard before
+	// the first election, or nodes that were restored from images could elect each other.
+	lowerWaitsFirst = 100 * time.Millisecond
 	// crossedWithin is how close two connections of one pair must be to count as crossed.
 	crossedWithin = int64(time.Second)
 	refusalAgain  = int64(time.Minute)
@@ -207,7 +210,7 @@ func (p *member) signal() {
 // dialer is the goroutine of one peer: it keeps up a connection, and waits longer after each failed attempt.
 func (m *Mesh) dialer(ctx context.Context, p *member) {
 	pause := redialMin
-	for ctx.Err() == nil {
+	for patience := lowerWaitsFirst; ctx.Err() == nil; patience = lowerWaits {
 		m.mu.Lock()
 		addr, live, change, small := p.addr, p.live, p.change, p.small
 		m.mu.Unlock()
@@ -219,7 +222,7 @@ func (m *Mesh) dialer(ctx context.Context, p *member) {
 			}
 			continue
 		}
-		if m.opt.Self.Node < p.id && !m.stillAlone(ctx, p, lowerWaits) {
+		if m.opt.Self.Node < p.id && !m.stillAlone(ctx, p, patience) {
 			continue
 		}
 		began := link.BoottimeNs()
