@@ -32,6 +32,7 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 	split := func() { r.kept.own = raid.DiskSet{1} }
 	unadoptable := func() { theirs.Origin = &Origin{State: Flattening} }
 	below := func() { r.kept.found[2][1].LastSeq-- }
+	damagedImage := func() { *r.other.found[2][1] = FoundVolume{ID: 1, Damaged: true} }
 	const (
 		keeps    = `100, erases [3], loses ""`
 		discards = `100, erases [3], loses "other_writes"`
@@ -58,7 +59,7 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"a later Activate vouches": {keeps, func() { below(); r.kept.state.Recoveries.Floors[0].Epoch++ }},
 		"a disk without a list":    {keeps, func() { r.kept.found[2][1].InSyncList = nil }},
 		"a disk that is not used":  {keeps, func() { delete(r.kept.found[2], 1); own.Data.Member(2).Since = 0 }},
-		"a disk has lost it":       {tooFew, func() { delete(r.kept.found[2], 1) }},
+		"a disk has lost it":       {shares, func() { delete(r.kept.found[2], 1) }},
 
 		"too few disks":     {adopts, outnumbered},
 		"a clone of theirs": {lost, func() { outnumbered(); unadoptable() }},
@@ -86,7 +87,13 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"and cannot adopt it":     {lost, func() { split(); unadoptable(); r.keepsRestored = true }},
 		"they may have served it": {lost, func() { split(); r.other.found[2][1].Damaged = true }},
 		"they have deleted it":    {lost, func() { split(); r.other.state.Volumes = nil }},
-		"ours is damaged":         {tooFew, func() { split(); r.kept.found[2][1].Damaged = true }},
+		"ours is damaged":         {shares, func() { split(); r.kept.found[2][1].Damaged = true }},
+		"two of ours are damaged": {tooFew, func() {
+			r.kept.found[1][1].Damaged, r.kept.found[2][1].Damaged = true, true
+		}},
+		"an image of theirs is damaged": {shares, func() { split(); damagedImage() }},
+		"after an epoch of their own":   {lost, func() { split(); damagedImage(); theirs.Data.LastActive++ }},
+		"or one that is not logged":     {lost, func() { split(); damagedImage(); r.atFork = nil }},
 		"ours are outdated": {tooFew, func() {
 			r.kept.found[1][1].Fence, r.kept.found[2][1].Fence = 0, 0
 		}},

@@ -162,7 +162,7 @@ func (b *branch) current(v *Volume) raid.DiskSet {
 		if x == nil {
 			return since != 0
 		}
-		behind := since == floor.Epoch && floor.AboveList(x.InSyncList) && x.LastSeq < floor.Seq
+		behind := floor.Above(v.Data, d, &raid.Report{Start: x.Fence, EndSeq: x.LastSeq, InSyncList: x.InSyncList})
 		ahead := x.InSyncList != nil && x.InSyncList.Epoch > v.Data.LastActive
 		return x.Damaged || x.Fence < since || behind || ahead
 	}

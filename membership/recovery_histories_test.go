@@ -73,6 +73,8 @@ func TestKeepingAHistory(t *testing.T) {
 			func(c *forkedCluster) { c.volumes[2].Damaged, c.volumes[2].InSyncList.Epoch = true, 0 }, 0, LossNone, nil},
 		"a disk below the floor": {
 			func(c *forkedCluster) { c.volumes[2].LastSeq-- }, 0, LossNone, nil},
+		"an image of an unfinished resync": {
+			func(c *forkedCluster) { c.volumes[2].InSyncList.In = raid.DiskSet{1, 2} }, 0, LossNone, nil},
 		"a disk without the epoch": {
 			func(c *forkedCluster) { c.volumes[2].Fence = 0 }, 1, LossNone, nil},
 		"a disk with a later epoch": {
