@@ -1,6 +1,7 @@
 package owner
 
 import (
+	"math/bits"
 	"slices"
 
 	"clade/raid"
@@ -10,7 +11,7 @@ import (
 // Streams and transfers bypass the cache, and so do other long reads once it is nearly full. Their
 // blocks would only pass through it, at the cost of a row, a fetch and a copy each. Instead the
 // owner keeps the disks' replies as runs, and answers point into them. Reading ahead makes runs
-// too, which serves AoE's short frames.
+// too. The run of a missing disk is decoded from other runs (degradedruns.go).
 //
 // A run always equals the committed view: none begins while a write of its rows is unfinished, and
 // the admission of such a write ends it (A.4.6). Ending a run is always safe, because a read whose
@@ -22,26 +23,42 @@ const (
 	sampledBlocks   = 16 // recentBlocks remembers one of this many
 )
 
-// run is the data of one Read: consecutive blocks of a data role, within one region. It may
-// have gaps, which are read only to save a Read, and which it does not hold.
+// run is the data of one Read: consecutive blocks of one role, within one region. It may have
+// gaps, which it does not hold: they are read only to save a Read, or to decode another run.
 type run struct {
 	first  raid.RowKey
 	role   int
 	count  uint32
-	gaps   [raid.BlocksPerRegion / 64]uint64 // by block, from first
+	held   [raid.BlocksPerRegion / 64]uint64 // by block of the region
 	unread int                               // bytes; the run ends when hosts have had them all
 	atNs   int64
 	sent   bool
 	ended  bool
 	blocks [][]byte // nil: the reply has not arrived
 	done   func()   // of the reply; may be nil
+
+	asOf    raid.Seq // of its Read, or of its sources' Reads
+	sources []*run   // from which it has yet to be decoded
+	targets []*run   // that have it among their sources
 }
 
 func (r *run) holds(key raid.RowKey, role int) bool {
 	return r.role == role && r.first.Extent == key.Extent && r.wants(key.Block-r.first.Block)
 }
 
-func (r *run) wants(i uint32) bool { return i < r.count && r.gaps[i/64]>>(i%64)&1 == 0 }
+// wants reports whether the run holds its block number i.
+func (r *run) wants(i uint32) bool {
+	at := (r.first.Block + i) % raid.BlocksPerRegion
+	return i < r.count && r.held[at/64]>>(at%64)&1 != 0
+}
+
+func (r *run) hold(block uint32) {
+	at := block % raid.BlocksPerRegion
+	r.held[at/64] |= 1 << (at % 64)
+}
+
+// limit returns the block that follows the run.
+func (r *run) limit() uint32 { return r.first.Block + r.count }
 
 // runs are the runs that have not ended.
 type runs struct {
@@ -53,6 +70,9 @@ type runs struct {
 	unsent    []*run
 	last      [raid.ShardsMax]*run // that was found, by role
 	recent    recentBlocks
+	reserved  int         // blocks for the sources that this turn's runs may need
+	spans     []raid.Span // of the reads that are being judged
+	judged    uint64      // admission number of the last read that was judged
 }
 
 func (t *runs) find(key raid.RowKey, role int) *run {
@@ -71,30 +91,40 @@ func (t *runs) find(key raid.RowKey, role int) *run {
 // add puts a block that is in no run into one that has yet to be sent, and that ends at most gapMax
 // blocks before it.
 func (t *runs) add(nowNs int64, s raid.Span, gapMax uint32) {
-	region := s.Key.Region()
 	var r *run
 	for back := uint32(1); r == nil && back <= min(gapMax+1, s.Key.Block%raid.BlocksPerRegion); back++ {
 		r = t.find(raid.RowKey{Extent: s.Key.Extent, Block: s.Key.Block - back}, s.Role)
 	}
-	if r == nil || r.sent || r.first.Block+r.count > s.Key.Block {
-		r = &run{first: s.Key, role: s.Role, atNs: nowNs}
-		if t.byRegion == nil {
-			t.byRegion = map[raid.RegionKey][]*run{}
-		}
-		t.byRegion[region] = append(t.byRegion[region], r)
-		t.byAge = append(t.byAge, r)
-		t.unsent = append(t.unsent, r)
+	if r == nil || r.sent || r.limit() > s.Key.Block {
+		r = t.begin(nowNs, s.Key, s.Role)
 	}
-	for ; r.first.Block+r.count < s.Key.Block; r.count++ {
-		if !rule.Off("BYPASS_GAP") {
-			r.gaps[r.count/64] |= 1 << (r.count % 64)
-		}
-		t.cache.inRuns++
+	for gap := r.limit(); rule.Off("BYPASS_GAP") && gap < s.Key.Block; gap++ {
+		r.hold(gap)
 	}
-	r.count++
+	t.extend(r, s.Key.Block, s.Key.Block+1)
+	r.hold(s.Key.Block)
 	r.unread += raid.BlockBytes
-	t.cache.inRuns++
 	t.recent.add(s)
+}
+
+// begin returns a new, empty run.
+func (t *runs) begin(nowNs int64, first raid.RowKey, role int) *run {
+	r := &run{first: first, role: role, atNs: nowNs}
+	if t.byRegion == nil {
+		t.byRegion = map[raid.RegionKey][]*run{}
+	}
+	region := first.Region()
+	t.byRegion[region] = append(t.byRegion[region], r)
+	t.byAge = append(t.byAge, r)
+	t.unsent = append(t.unsent, r)
+	return r
+}
+
+// extend adds gaps to an unsent run until it includes the blocks from first up to limit.
+func (t *runs) extend(r *run, first, limit uint32) {
+	first, limit = min(first, r.first.Block), max(limit, r.limit())
+	t.cache.inRuns += int(limit - first - r.count)
+	r.first.Block, r.count = first, limit-first
 }
 
 // end forgets a run. Answers that are still unsent may refer to its blocks.
@@ -113,6 +143,17 @@ func (t *runs) end(r *run) {
 		t.cache.memory.DoneLater(r.done)
 	}
 	r.ended, r.blocks, r.done = true, nil, nil
+	for len(r.targets) > 0 {
+		t.end(r.targets[0]) // which removes it from the list
+	}
+	t.releaseSources(r)
+}
+
+// endIfUnused ends a run that neither hosts nor other runs need any more.
+func (t *runs) endIfUnused(r *run) {
+	if r.unread <= 0 && len(r.targets) == 0 {
+		t.end(r)
+	}
 }
 
 func (t *runs) endAll() {
@@ -184,7 +225,7 @@ func (t *runs) gather(e *Effects, spans []raid.Span) [][]byte {
 		}
 	}
 	for _, r := range consumed {
-		t.end(r)
+		t.endIfUnused(r)
 	}
 	return e.parts[at:len(e.parts):len(e.parts)]
 }
@@ -202,29 +243,76 @@ func (l *reader) mayBypass(spans []raid.Span, once bool) bool {
 	return l.runs.allowed && len(spans) >= l.runs.blocksMin && unwanted && !rule.Off("BYPASS")
 }
 
+// bypassNewReads begins runs for the long reads that were admitted since the last turn. AoE splits
+// a long read into frames, so short reads that continue each other are judged as one.
+func (l *reader) bypassNewReads(reads []*request) {
+	first := len(reads)
+	for first > 0 && reads[first-1].order > l.runs.judged {
+		first--
+	}
+	for reads = reads[first:]; len(reads) > 0; {
+		n := l.runs.piecesOfFirst(reads)
+		last := reads[n-1]
+		spans := l.runs.uncovered(reads[:n])
+		if l.mayBypass(spans, last.read.once) {
+			if last.read.scattered {
+				sortByRow(spans)
+			}
+			l.bypass(spans, last.read.scattered && !rule.Off("BYPASS_SCATTERED"))
+		}
+		l.runs.judged, reads = last.order, reads[n:]
+	}
+}
+
+// piecesOfFirst returns how many reads count as one with the first.
+func (t *runs) piecesOfFirst(reads []*request) int {
+	short := func(r *request) bool { return len(r.spans) < t.blocksMin && !rule.Off("BYPASS_PIECES") }
+	n := 1
+	for n < len(reads) && reads[n].read.continues && short(reads[n-1]) && short(reads[n]) {
+		n++
+	}
+	return n
+}
+
+// uncovered lists the blocks of those reads that runs do not cover, until its next call.
+func (t *runs) uncovered(reads []*request) []raid.Span {
+	t.spans = t.spans[:0]
+	for _, r := range reads {
+		if covered, _ := t.cover(r.spans); !covered {
+			t.spans = append(t.spans, r.spans...)
+		}
+	}
+	return slices.CompactFunc(t.spans, func(a, b raid.Span) bool { return a.Key == b.Key && a.Role == b.Role })
+}
+
 // fromRuns answers a read from runs, or lets it wait for them. If it does neither, the read has to
 // go through the cache.
 func (o *Owner) fromRuns(r *request) (answered, waiting bool) {
 	covered, arrived := o.reads.runs.cover(r.spans)
 	if arrived {
 		o.queue.finish(r, raid.DoneRead, o.reads.runs.gather(&o.fx, r.spans))
-		return true, false
 	}
-	long := r.long
-	r.long = false // a second attempt would meet the same fault
-	return false, covered || (long && o.reads.bypass(r.spans, false))
+	return arrived, covered && !arrived
 }
 
 // bypass puts all blocks of a range into runs, or none, and reports which. The runs of scattered
 // blocks may have gaps.
 func (l *reader) bypass(spans []raid.Span, scattered bool) bool {
-	if !l.runs.allowed || l.cache.inRuns+len(spans) > l.cache.limit/bypassCachePart {
+	free := l.cache.limit/bypassCachePart - l.cache.inRuns - l.runs.reserved - len(spans)
+	if free < 0 {
 		return false
 	}
-	popular := 0
+	popular, sources := 0, 0
+	var missing raid.Roles
 	for i, s := range spans {
-		if (i == 0 || s.Key.Region() != spans[i-1].Key.Region()) && !l.onHealthySSDs(s.Key) {
-			return false
+		if i == 0 || s.Key.Region() != spans[i-1].Key.Region() {
+			var ok bool
+			if missing, ok = l.missingRoles(s.Key); !ok {
+				return false
+			}
+		}
+		if missing.Has(s.Role) {
+			sources += l.shards.geo.Layout.K
 		}
 		x := l.cache.rows[s.Key]
 		switch {
@@ -236,9 +324,10 @@ func (l *reader) bypass(spans []raid.Span, scattered bool) bool {
 			popular += sampledBlocks
 		}
 	}
-	if 2*popular >= len(spans) {
+	if 2*popular >= len(spans) || sources > free {
 		return false
 	}
+	l.runs.reserved += sources
 	for _, s := range spans {
 		var gapMax uint32
 		if scattered && l.cache.inRuns < l.cache.limit/bypassCachePart {
@@ -251,32 +340,41 @@ func (l *reader) bypass(spans []raid.Span, scattered bool) bool {
 	return true
 }
 
-// onHealthySSDs excludes hard disks because they are slower than the cache's work per block, and
-// would pay dearly for a run that ends unread.
-func (l *reader) onHealthySSDs(key raid.RowKey) bool {
-	for role := range l.shards.geo.Layout.Width() {
+// missingRoles returns the roles of a region whose disks cannot be read now, and whether runs can
+// do without them. It excludes hard disks because they are slower than the cache's work per block,
+// and would pay dearly for a run that ends unread.
+func (l *reader) missingRoles(key raid.RowKey) (missing raid.Roles, ok bool) {
+	layout := l.shards.geo.Layout
+	for role := range layout.Width() {
 		x := l.shards.disk(key, role)
-		if (!l.answers(x) && !rule.Off("BYPASS_STALE")) || x.drive.hard {
-			return false
+		if x.drive.hard {
+			return 0, false
+		}
+		if !l.answers(x) && !rule.Off("BYPASS_STALE") {
+			missing = missing.With(role)
 		}
 	}
-	return true
+	return missing, bits.OnesCount64(uint64(missing)) <= layout.M && (missing == 0 || !rule.Off("BYPASS_DEGRADED"))
 }
 
-// sendRuns sends the Reads of this turn's new runs.
+// sendRuns sends the Reads of this turn's new runs, all as of one seq.
 func (o *Owner) sendRuns() {
 	l := &o.reads
+	l.planDecoding()
 	for _, r := range l.runs.unsent {
-		r.sent = true
+		r.sent, r.asOf = true, o.commit
+		if len(r.sources) > 0 {
+			continue
+		}
 		out := l.free.out()
 		out.run, out.ext, out.first, out.role = r, r.first.Extent, r.first.Block, r.role
-		if l.mirrored {
+		if l.mirrored && r.role == 0 {
 			out.role = l.nearestCopy(r.first, 0)
 		}
 		out.x = l.shards.disk(r.first, out.role)
-		o.sendRead(out, r.count, o.commit)
+		o.sendRead(out, r.count, r.asOf)
 	}
-	l.runs.unsent = l.runs.unsent[:0]
+	l.runs.unsent, l.runs.reserved = l.runs.unsent[:0], 0
 }
 
 // recentBlocks is a sample of the blocks that have bypassed the cache, in two generations. Data

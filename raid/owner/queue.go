@@ -20,7 +20,7 @@ type request struct {
 	bytes    int
 	spans    []raid.Span
 	rows     []*row // the rows of the spans; refs keeps them in the cache; none if it bypasses that
-	long     bool   // read: it may begin runs
+	read     readHints
 	req      raid.ReqHeader
 	atNs     int64
 	mute     bool     // execute, but do not answer
@@ -37,6 +37,13 @@ type request struct {
 	combined   []raid.ReqHeader // write: see raid.IO
 	neighbours []neighbour      // write: see rewriter
 	hints      writeHints
+}
+
+// readHints decide whether a read bypasses the cache.
+type readHints struct {
+	once      bool // its data is unlikely to be read again
+	continues bool // it begins where the previous read in the queue ends
+	scattered bool // a block map has located its blocks
 }
 
 // writeHints is what a block map says about the blocks that it has allocated for a write.
@@ -214,18 +221,15 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 	defer o.guard.Contain()
 	o.tick(nowNs)
 	if r := o.queue.admitUnpinned(o.now, io, o.AdmittingReads()); r != nil {
-		o.queue.reads = append(o.queue.reads, r)
-		var sequential uint64
+		r.read = readHints{once: io.Background, scattered: io.Logical.Map != nil}
 		if read := hostRange(io); read.Bytes > 0 {
-			s := o.reads.ahead.follow(read, r.order)
+			s, earlier := o.reads.ahead.follow(read, r.order), o.queue.reads
 			s.last = r.spans[len(r.spans)-1]
-			s.countWait(o.queue.reads)
-			sequential = s.length
+			s.countWait(earlier)
+			r.read.once = r.read.once || o.cache.isStream(s.length)
+			r.read.continues = len(earlier) > 0 && earlier[len(earlier)-1].order == s.previous
 		}
-		r.long = o.reads.mayBypass(r.spans, io.Background || o.cache.isStream(sequential))
-		if !r.long && len(o.reads.runs.byRegion) == 0 {
-			o.queue.pin(r)
-		}
+		o.queue.reads = append(o.queue.reads, r)
 	}
 }
 

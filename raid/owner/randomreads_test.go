@@ -85,3 +85,52 @@ func TestTheBlocksOfARowAreReadInOneRoundTrip(t *testing.T) {
 		}
 	}
 }
+
+// fillCache reads the end of the volume in single blocks until the cache is full.
+func (e *echoed) fillCache(bytes int) {
+	e.o.SetCacheBytes(bytes)
+	for i := range bytes / raid.BlockBytes {
+		e.o.Read(e.now, &raid.IO{Offset: 1<<30 - uint64(i+1)*raid.BlockBytes, Bytes: raid.BlockBytes})
+		e.begun++
+		e.awaitOne()
+	}
+}
+
+func TestAReadInPiecesIsCachedOnlyIfItIsRepeated(t *testing.T) {
+	const bytes = 128 << 10
+	for _, piece := range []int{2 * raid.SectorBytes, 2 * raid.BlockBytes, commandBytes} {
+		e, read := newEchoed(streamLayout, 1<<30), 0
+		e.fillCache(2 << 20)
+		e.onRead = func(r *raid.ReqRead) { read += int(r.Count) * raid.BlockBytes }
+		for range 3 {
+			e.readInPieces(0, bytes, piece)
+		}
+		if read != 2*bytes {
+			t.Errorf("pieces of %d bytes: the disks read %d bytes, want %d", piece, read, 2*bytes)
+		}
+	}
+}
+
+func TestLongReadsOfAnAgedVolumeContinueAcrossGaps(t *testing.T) {
+	const bytes = 128 << 10
+	v := aged(t, true)
+	for protocol, piece := range pieceBytes {
+		asked := 0
+		w := v.measure(false, func() {
+			v.owner.o.SetCacheBytes(8 << 20)
+			for offset := agedMiB<<20 - bytes; offset >= 0; offset -= 3 * bytes {
+				eachPiece(offset, bytes, piece, func(io *raid.IO) {
+					io.Background = true
+					v.m.Read(io, 0)
+					v.open++
+				})
+				v.drain()
+				asked++
+			}
+		})
+		reads, perByte := w.reads/asked, float64(w.blocksRead*raid.BlockBytes)/float64(asked*bytes)
+		if reads > 24 || perByte > 2.25 { // 30 and 1 without gaps
+			t.Errorf("%s: a read takes %d from the disks, and %.2f bytes per byte", protocol, reads, perByte)
+		}
+	}
+}

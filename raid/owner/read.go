@@ -35,6 +35,7 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 	o.reads.answered(out, r)
 	if out.run != nil {
 		o.reads.runs.answered(out.run, r, o.commit)
+		o.reads.sourceAnswered(out.run, r.R, o.cfg.Lend)
 	} else if r.Done != nil {
 		r.Done()
 	}
@@ -254,6 +255,7 @@ func (o *Owner) startReads() {
 	if len(o.queue.reads) == 0 {
 		return
 	}
+	o.reads.bypassNewReads(o.queue.reads)
 	o.queue.reads = slices.DeleteFunc(o.queue.reads, func(r *request) bool {
 		if len(r.rows) == 0 {
 			if answered, waiting := o.fromRuns(r); answered || waiting {

@@ -188,9 +188,13 @@ func (l *reader) locate(s *sequence, from, to uint64) (end uint64) {
 	q.pieces, end = s.locator.Locate(q.pieces[:0], s.snapshot, from, to)
 	q.spans = geo.SpansOf(q.spans, &raid.IO{Pieces: q.pieces})
 	if !rule.Off("AHEAD_SORTED") {
-		slices.SortFunc(q.spans, func(a, b raid.Span) int { return compareRows(a.Key, b.Key) })
+		sortByRow(q.spans)
 	}
 	return end
+}
+
+func sortByRow(spans []raid.Span) {
+	slices.SortFunc(spans, func(a, b raid.Span) int { return compareRows(a.Key, b.Key) })
 }
 
 func compareRows(a, b raid.RowKey) int {

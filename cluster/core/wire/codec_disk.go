@@ -340,7 +340,8 @@ func (r *reader) reply() *raid.DiskReply {
 		p.Blocks = blocks[:n]
 		for i, f := range there {
 			if f == 1 {
-				p.Blocks[i] = r.take(raid.BlockBytes)
+				rest := r.b
+				p.Blocks[i] = rest[:len(r.take(raid.BlockBytes))] // with its capacity, for raid.Join
 			} else if f != 0 {
 				r.failed = true
 			}
