@@ -21,7 +21,11 @@ type pendingRead struct {
 }
 
 const (
-	readNowBytesMax  = 64 << 10 // longer ones are executed by a goroutine that may take its time
+	// A holder in a hurry executes all Reads up to readNowBytesMax, and longNowBytesMax of longer
+	// ones in each call. It leaves the rest to a goroutine that may take its time.
+	readNowBytesMax = 64 << 10
+	longNowBytesMax = 2 << 20
+
 	streamBytesMin   = 64 << 10 // such reads bypass the page cache: caching them would read them twice
 	onceReadBitsMax  = 1 << 25  // 4 MiB for 128 GiB
 	onceReadBitsWord = 64
@@ -287,11 +291,16 @@ func (d *Disk) endReads(out []raid.DiskReply) []raid.DiskReply {
 	}
 	left := a.ended[:0]
 	a.late = true
+	longBytes := 0
 	for _, r := range a.ended {
 		x := r.Context.(*pendingRead)
 		if d.left.hurried && len(x.io.P) > readNowBytesMax {
-			left = append(left, r)
-			continue
+			copying := x.req.Count == raid.BlocksPerRegion // hosts must not wait for a resync or a scrub
+			if copying || longBytes+len(x.io.P) > longNowBytesMax {
+				left = append(left, r)
+				continue
+			}
+			longBytes += len(x.io.P)
 		}
 		if a.have = x; x.io.Err == nil {
 			a.measure(x)

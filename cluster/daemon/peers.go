@@ -71,11 +71,12 @@ func (p *peers) send(out []core.PeerOut) (woke bool) {
 			p.flushes = append(p.flushes, c)
 		}
 	}
+	replyBudget := mesh.TurnReplyBytes
 	for _, c := range p.flushes {
 		if p.offloading {
 			c.WakeWriter()
 			woke = true
-		} else if !c.Flush() {
+		} else if !c.Flush(&replyBudget) {
 			woke = true
 		}
 	}

@@ -30,6 +30,10 @@ const (
 	// What the core sends itself, as it takes no longer than to wake the writer. Regions that are copied are the writer's, beside the core.
 	directBytesMax    = 256 << 10
 	directMessagesMax = 16
+
+	// TurnReplyBytes is how much the core sends beyond that in one turn, to all peers together, in
+	// replies to long reads. It has just verified their blocks, so they are in its CPU's cache.
+	TurnReplyBytes = 4 << 20
 )
 
 // Conn is one connection to a peer. Where the core can sleep on it (Source), the core reads it, and writes what is little; a goroutine writes the
@@ -56,8 +60,7 @@ type Conn struct {
 	once   sync.Once
 
 	enc     encoder // used only by the present sender: the writer's goroutine, or the core in Flush
-	sending []*wire.PeerMessage
-	rest    []byte        // what Flush has left for the writer
+	flush   flushState
 	encoded atomic.Uint64 // batches of which the writer reads nothing any more: what they bring may be answered, and is the node's again then
 
 	dec     *decoder    // used only by the reader. The rest belongs to the core:

@@ -5,7 +5,10 @@ import (
 	"net"
 
 	"clade/aoe/link"
+	"clade/cluster/core/wire"
 	"clade/cluster/mesh/rawsock"
+	"clade/raid"
+	"clade/raid/rule"
 )
 
 // What the core does on a connection itself, without waking a goroutine for it: it reads all that comes, and sends what does not take it longer
@@ -68,34 +71,97 @@ func (p *Conn) end(err error) {
 // WakeWriter leaves the queued messages to the writer goroutine.
 func (p *Conn) WakeWriter() { p.out.ring() }
 
-// Flush sends the queued messages, if they are few and the socket accepts them at once. Otherwise it wakes the writer goroutine, and returns false.
-func (p *Conn) Flush() bool {
+// flushState is what Flush is sending. What Flush does not finish belongs to the writer.
+type flushState struct {
+	sending []*wire.PeerMessage
+	rest    []byte      // ready for the socket, which has not taken it
+	cut     net.Buffers // the end of sending, which follows rest and is not encrypted yet
+}
+
+// Flush sends the queued messages, if they are few and the socket accepts them immediately.
+// Otherwise it wakes the writer goroutine, and returns false. It also sends replies to long reads,
+// if they fit into replyBudget, from which it subtracts them.
+func (p *Conn) Flush(replyBudget *int) bool {
 	if p.sock == nil || p.over {
 		p.out.ring()
 		return false
 	}
-	var ok bool
-	if p.sending, ok = p.out.hold(p.sending[:0], directMessagesMax, directBytesMax); !ok {
+	var long bool
+	msgs, ok := p.out.hold(p.flush.sending[:0], func(messages, bytes int, data []*wire.PeerMessage) bool {
+		if bytes <= directBytesMax {
+			return messages <= directMessagesMax
+		}
+		if long = bytes <= *replyBudget && p.maySendReplies(bytes, data); long {
+			*replyBudget -= bytes
+		}
+		return long
+	})
+	if !ok {
 		p.out.ring() // its writer is at work, or shall be
 		return false
 	}
-	bufs := p.encode(p.sending)
+	p.flush.sending, p.flush.rest = msgs, p.flush.rest[:0] // until now, the writer may have used them
+	if long {
+		p.sendReplies()
+	} else {
+		p.sendShort()
+	}
+	if len(p.flush.cut) == 0 {
+		sent(p.flush.sending)
+	}
+	all := len(p.flush.rest) == 0 && len(p.flush.cut) == 0 && !p.windowFull()
+	p.out.release(!all) // what is left is the writer's from here on
+	return all
+}
+
+// maySendReplies reports whether a queue is long only because of replies to hosts' long reads, and
+// fits the window. Heartbeats must be able to interrupt what the socket does not take.
+func (p *Conn) maySendReplies(bytes int, data []*wire.PeerMessage) bool {
+	if p.sealer == nil || !p.reads.Urgent || (p.portion(bytes) < bytes && !rule.Off("FLUSH_WINDOW")) {
+		return false
+	}
+	for _, m := range data {
+		if m.Reply != nil && 1 < len(m.Reply.Blocks) && len(m.Reply.Blocks) < raid.BlocksPerRegion {
+			bytes -= messageBytes(m)
+		}
+	}
+	return bytes <= directBytesMax
+}
+
+func (p *Conn) sendShort() {
+	bufs := p.encode(p.flush.sending)
 	if p.sealer != nil {
 		p.sealed, _ = p.sealer.Seal(p.sealed[:0], bufs, math.MaxInt)
 		bufs = net.Buffers{p.sealed}
 	}
+	p.tryWrite(bufs)
+}
+
+// sendReplies encrypts and sends portions that stay in the CPU's cache, until the socket or the
+// window is full. Control messages are in the first portion, so that no later one overtakes them.
+func (p *Conn) sendReplies() {
+	control, data := splitControl(p.flush.sending)
+	p.sealed, _ = p.sealer.Seal(p.sealed[:0], p.encode(control), math.MaxInt)
+	p.flush.cut = p.encode(data)
+	for {
+		p.sealed, p.flush.cut = p.sealer.Seal(p.sealed, p.flush.cut, directBytesMax)
+		p.tryWrite(net.Buffers{p.sealed})
+		p.sealed = p.sealed[:0]
+		if len(p.flush.cut) == 0 || len(p.flush.rest) > 0 || p.windowFull() {
+			return
+		}
+	}
+}
+
+// tryWrite copies to p.flush.rest what the socket does not take immediately.
+func (p *Conn) tryWrite(bufs net.Buffers) {
 	n, err := p.sock.TryWrite(bufs)
 	if err != nil {
 		n = 0
 		p.end(err)
 	}
 	p.txBytes.Add(uint64(n))
-	p.rest = p.rest[:0]
 	for _, b := range rawsock.Skip(bufs, n) {
-		p.rest = append(p.rest, b...)
+		p.flush.rest = append(p.flush.rest, b...)
 	}
-	sent(p.sending)
-	all := len(p.rest) == 0 && !p.windowFull()
-	p.out.release(!all) // what is left is the writer's from here on
-	return all
 }

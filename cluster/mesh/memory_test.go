@@ -57,7 +57,7 @@ func TestAMeshWorksWithoutSockets(t *testing.T) {
 		if !conn.Add(request(i + 1)) {
 			t.Fatal("queue full")
 		}
-		conn.Flush()
+		conn.Flush(new(TurnReplyBytes))
 	}
 	cb.until(t, "all messages", func(x []any) bool { return len(messages(x)) == 100 })
 }

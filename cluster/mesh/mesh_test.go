@@ -321,7 +321,7 @@ func TestTheCoreAndTheWriterSendOneStream(t *testing.T) {
 		if !p.out.add(m, messageBytes(m), isControl(m)) {
 			t.Fatal("queue full")
 		}
-		p.Flush()
+		p.Flush(new(TurnReplyBytes))
 	}
 	for !p.out.behind { // nobody reads, and the writer does not run yet
 		send()

@@ -17,6 +17,8 @@ func TestMutations(t *testing.T) {
 		"PLAIN_UNSUMMED": "TestOnlyEncryptedRepliesToNewPeersLackAChecksum",
 		"JOIN_ANY":       "TestOnlyAdjacentBlocksAreSentAsOneBuffer",
 		"URGENT":         "TestAHeartbeatInterruptsALongMessageIfThePeerReadsThat",
+		"FLUSH_CUT":      "TestAHeartbeatInterruptsRepliesThatTheCoreHasBegun",
+		"FLUSH_WINDOW":   "TestTheCoreSendsOnlyRepliesWithinItsBudgetAndTheWindow",
 		"TWINS":          "TestASecondProcessOfANodeIsRefused",
 	})
 }

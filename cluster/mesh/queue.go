@@ -53,12 +53,13 @@ func (q *lanes[M]) ring() {
 	}
 }
 
-// hold moves all queued messages to dst, if they are few and the writer is not sending. If it returns true, the caller must call release.
-func (q *lanes[M]) hold(dst []M, messagesMax, bytesMax int) ([]M, bool) {
+// hold moves all queued messages to dst, if the writer is not sending and accepts agrees. If it
+// returns true, the caller must call release.
+func (q *lanes[M]) hold(dst []M, accepts func(messages, bytes int, data []M) bool) ([]M, bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
 	n := len(q.control) + len(q.data)
-	if q.closed || q.taken || q.held || q.behind || n == 0 || n > messagesMax || q.bytes > bytesMax {
+	if q.closed || q.taken || q.held || q.behind || n == 0 || !accepts(n, q.bytes, q.data) {
 		return dst, false
 	}
 	dst = append(append(dst, q.control...), q.data...)

@@ -42,7 +42,7 @@ func TestAnEncryptedReplyArrives(t *testing.T) {
 	a.SetPeers([]Peer{{2, b.Addr()}})
 	conn := ca.firstConn(t)
 	conn.Add(readReply())
-	conn.Flush()
+	conn.Flush(new(TurnReplyBytes))
 	items := cb.until(t, "the reply", func(x []any) bool { return len(messages(x)) > 0 })
 	if !bytes.Equal(messages(items)[0].Reply.Blocks[0], readReply().Reply.Blocks[0]) {
 		t.Error("the block has changed")

@@ -163,7 +163,7 @@ func TestTamperingEndsTheConnection(t *testing.T) {
 			a.SetPeers([]Peer{{2, b.Addr()}})
 			conn := ca.firstConn(t)
 			for i := 1; i <= messagesSent && conn.Add(request(i)); i++ {
-				conn.Flush()
+				conn.Flush(new(TurnReplyBytes))
 				select {
 				case <-between.seen: // one record for each message
 				case <-conn.done: // the connection has ended
@@ -199,7 +199,7 @@ func TestAReplayedConnectionIsRejected(t *testing.T) {
 	a.SetPeers([]Peer{{2, b.Addr()}})
 	conn := ca.firstConn(t)
 	conn.Add(request(1))
-	conn.Flush()
+	conn.Flush(new(TurnReplyBytes))
 	cb.until(t, "the message", func(x []any) bool { return len(messages(x)) == 1 })
 	between.mu.Lock()
 	said := bytes.Clone(between.said)

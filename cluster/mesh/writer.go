@@ -45,21 +45,50 @@ func (p *Conn) write() {
 
 // sendBatch sends what Flush has left, and then msgs, which begin with the control messages.
 func (w *writer) sendBatch(msgs []*wire.PeerMessage) error {
-	if rest := w.conn.rest; len(rest) > 0 {
-		w.conn.rest = rest[:0]
+	if rest := w.conn.flush.rest; len(rest) > 0 {
+		w.conn.flush.rest = rest[:0]
 		if err := w.writeAll(net.Buffers{rest}); err != nil {
 			return err
 		}
 	}
-	controls := 0
-	for controls < len(msgs) && isControl(msgs[controls]) {
-		controls++
-	}
-	if err := w.sendControl(msgs[:controls], false); err != nil {
+	control, data := splitControl(msgs)
+	interrupting := len(w.conn.flush.cut) > 0
+	if err := w.sendControl(control, interrupting && !rule.Off("FLUSH_CUT")); err != nil {
 		return err
 	}
-	bufs := w.conn.encode(msgs[controls:])
+	if interrupting {
+		if err := w.finishCut(); err != nil {
+			return err
+		}
+	}
+	bufs := w.conn.encode(data)
 	w.conn.encoded.Add(1)
+	return w.sendData(bufs)
+}
+
+// splitControl separates the control messages at the start of msgs.
+func splitControl(msgs []*wire.PeerMessage) (control, data []*wire.PeerMessage) {
+	n := 0
+	for n < len(msgs) && isControl(msgs[n]) {
+		n++
+	}
+	return msgs[:n], msgs[n:]
+}
+
+// finishCut sends the rest of the replies that Flush has begun.
+func (w *writer) finishCut() error {
+	bufs := w.conn.flush.cut
+	w.conn.flush.cut = nil
+	err := w.awaitWindow(true)
+	if err == nil {
+		err = w.sendData(bufs)
+	}
+	sent(w.conn.flush.sending)
+	return err
+}
+
+// sendData sends encoded messages in portions, with control messages between them.
+func (w *writer) sendData(bufs net.Buffers) error {
 	for len(bufs) > 0 {
 		var err error
 		bufs, err = w.sendPortion(bufs, false)

@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 )
@@ -182,6 +183,9 @@ func (f *fabric) send(p *process, outputs []target.Output) {
 		q := f.conns[out.Conn]
 		if out.Action == target.Close {
 			q.reset()
+		}
+		if out.Borrowed != nil {
+			out.Bytes = bytes.Join(out.Borrowed, nil)
 		}
 		f.w.tl.mix(f.w.sched.nowNs, column(p.index), 'n', out.Bytes)
 		cmd := q.parse(out.Bytes)

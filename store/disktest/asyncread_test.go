@@ -217,3 +217,35 @@ func evictedWhileRead(t testing.TB) {
 		t.Fatal("the old page hides a written block")
 	}
 }
+
+// The core answers a bounded amount of long Reads itself, and none of a whole region.
+func TestAHolderInAHurryAnswersSomeLongReads(t *testing.T) {
+	for blocks, want := range map[uint32]int{raid.BlocksPerRegion / 2: 4, raid.BlocksPerRegion: 0} {
+		const reads = 6
+		dev := &queuedDevice{Device: New(64<<20, 1)}
+		r := newRig(t, dev)
+		dev.rig = r
+		r.create(1)
+		r.write(1, 1, 0, raid.BlocksPerRegion, 0)
+		r.commit(1, 1)
+		r.rest()
+		r.disk.ReadAsync(0)
+		for range reads {
+			q := readOf(1, 0)
+			q.Count = blocks
+			r.post(q)
+		}
+		r.disk.Hurry(true)
+		answered := len(r.disk.EndReads())
+		if answered != want || !r.disk.Left() {
+			t.Errorf("%d blocks: %d Reads are answered in a hurry, want %d", blocks, answered, want)
+		}
+		r.disk.Hurry(false)
+		for range reads {
+			answered += len(r.disk.EndReads())
+		}
+		if answered != reads {
+			t.Errorf("%d blocks: %d of %d Reads are answered", blocks, answered, reads)
+		}
+	}
+}

@@ -21,6 +21,7 @@ func TestMutations(t *testing.T) {
 		"WINDOW_LATE":     "TestACommandIsNotAdmittedShortlyBeforeItsDeadline",
 		"WINDOW_STUCK":    "TestStuckRequestsDoNotKeepTheWindowClosed",
 		"FAIL_UNASKED":    "TestAStrictVolumeConfirmsItsErrors",
+		"BORROWED_DOUBT":  "TestAResultThatWaitsForTheLeaseIsCopied",
 		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
 		"YIELD_TAKEOVERS": "TestIdleVolumesYieldToTakeovers",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",

@@ -126,7 +126,7 @@ func (fr *Front) stageResult(t *token, status hostio.Status, data [][]byte) {
 		x.answer.counted, x.answer.rxNs = t.Op, t.admittedNs
 	}
 	if status == hostio.Done && t.Op == OpRead {
-		x.Data, x.Done = fr.join(data, t.Bytes)
+		fr.setData(&x.Result, data, t.Bytes)
 	}
 	if status == hostio.Done && t.Op == OpFind {
 		sectors, ok := aoe.ParseDataRange(data[0], t.Offset/raid.SectorBytes)
@@ -138,17 +138,33 @@ func (fr *Front) stageResult(t *token, status hostio.Status, data [][]byte) {
 	fr.tx.staged = append(fr.tx.staged, x)
 }
 
-// join copies the data of a read, so that a slow host holds none of the cache's blocks.
-func (fr *Front) join(parts [][]byte, length int) (data []byte, done func()) {
-	if fr.cfg.Lend == nil {
-		return bytes.Join(parts, nil), nil
+// copiedBytesMax is the longest read whose copy costs no more than a list of its parts.
+const copiedBytesMax = 16 << 10
+
+// setData gives a result the data of a read. Only a driver with pooled memory gets borrowed data.
+func (fr *Front) setData(r *hostio.Result, parts [][]byte, length int) {
+	switch {
+	case fr.cfg.Lend == nil:
+		r.Data = bytes.Join(parts, nil)
+	case length > copiedBytesMax:
+		r.Borrowed = fr.tx.joinedPayload(parts)
+	default:
+		loan := fr.cfg.Lend(length)
+		r.Data, r.Done = loan.Bytes[:0], loan.Done
+		for _, part := range parts {
+			r.Data = append(r.Data, part...)
+		}
 	}
-	loan := fr.cfg.Lend(length)
-	data = loan.Bytes[:0]
-	for _, part := range parts {
-		data = append(data, part...)
+}
+
+// copyBorrowed copies the data of the results that outlast this turn, as they do while the lease is
+// in doubt.
+func (t *txQueue) copyBorrowed() {
+	for i := range t.staged {
+		if x := &t.staged[i]; x.Borrowed != nil && !rule.Off("BORROWED_DOUBT") {
+			x.Data, x.Borrowed = bytes.Join(x.Borrowed, nil), nil
+		}
 	}
-	return data, loan.Done
 }
 
 // releaseResults is the part of Turn for results. One that may not leave becomes Dropped.

@@ -2,6 +2,7 @@ package front
 
 import (
 	"clade/cluster/core/hostio"
+	"clade/raid"
 	"clade/raid/rule"
 )
 
@@ -68,6 +69,7 @@ func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 
 // HandOver ends a turn: the frames that Turn returned are valid until the end of the next one.
 func (fr *Front) HandOver() {
+	fr.tx.copyBorrowed()
 	last := fr.tx.free
 	fr.tx.free = fr.tx.buffers
 	clear(last.parts) // so that payloads can be freed
@@ -95,6 +97,16 @@ func (t *txQueue) stage(a answer) { t.answers = append(t.answers, a) }
 func (t *txQueue) payload(parts [][]byte) [][]byte {
 	at := len(t.parts)
 	t.parts = append(t.parts, parts...)
+	return t.parts[at:len(t.parts):len(t.parts)]
+}
+
+// joinedPayload is payload for at least one slice. It merges those that are adjacent in memory.
+func (t *txQueue) joinedPayload(parts [][]byte) [][]byte {
+	at := len(t.parts)
+	t.parts = append(t.parts, parts[0])
+	for _, part := range parts[1:] {
+		t.parts = raid.AppendJoined(t.parts, part)
+	}
 	return t.parts[at:len(t.parts):len(t.parts)]
 }
 

@@ -40,6 +40,10 @@ type Result struct {
 	Data   []byte // of a successful read; it belongs to the receiver
 	Done   func() // gives Data back to its pool, see raid.Loan; nil: it is not pooled
 
+	// Borrowed replaces Data for a long read. It points into the owner's memory, and is valid only
+	// until the node's next input.
+	Borrowed [][]byte
+
 	PoolFull bool // the volume's last write that needed space has found none
 
 	// Found answers a search for data: these bytes may hold data, and those before them hold none.

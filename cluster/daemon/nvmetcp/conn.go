@@ -50,6 +50,7 @@ type conn struct {
 	lent         []func() // give the memory of pending back
 	writing      bool
 	closing      bool
+	borrowing    bool // pending includes borrowed memory; only while inline, and during Server.Send
 }
 
 // limits returns how many commands a well-behaved host has outstanding, and the size of each or of

@@ -12,18 +12,21 @@ import (
 	"clade/cluster/mesh/rawsock"
 )
 
-// Waking a reader, the loop and a writer costs more than a small command itself. So the loop reads
-// and writes the sockets of busy I/O queues inline. It handles only the easy case. A long transfer,
-// a full socket, an error or a pause returns the connection to goroutines.
+// Waking a reader, the loop and a writer costs more than a small command itself, and a writer needs
+// a copy of a long read. So the loop reads and writes the sockets of busy I/O queues inline. It
+// handles only the easy case. A long write, a full socket, an error or a pause returns the
+// connection to goroutines.
 
 const (
 	// inlineMax bounds the inline connections, because each sleep of the loop polls them all.
 	inlineMax = 16
 	// inlineReadBytes bounds what the loop reads from one connection in a turn.
 	inlineReadBytes = 128 << 10
+	// inlineWriteBytes bounds what the loop writes to all connections in a turn.
+	inlineWriteBytes = 8 << 20
 
-	// A queue is busy after busyCommands small commands without a pause of idleNs. That many
-	// outweigh the system calls of moving the socket.
+	// A queue is busy after busyCommands reads or small commands without a pause of idleNs. That
+	// many outweigh the system calls of moving the socket.
 	busyCommands  = 64
 	smallBytesMax = 16 << 10
 	idleNs        = 20_000_000
@@ -32,7 +35,7 @@ const (
 // activity decides whether a connection is worth serving inline.
 type activity struct {
 	ioQueue bool
-	streak  int // small commands, up to busyCommands
+	streak  int // reads and small commands, up to busyCommands
 	lastNs  int64
 }
 
@@ -46,7 +49,7 @@ func (a *activity) note(nowNs int64, pdu []byte) {
 		a.ioQueue = x.Queue != 0
 	}
 	a.streak = min(a.streak+1, busyCommands)
-	if cmd.DataBytes() > smallBytesMax || a.idle(nowNs) {
+	if long := cmd.DataBytes() > smallBytesMax; (long && cmd.Opcode() != nvme.OpRead) || a.idle(nowNs) {
 		a.streak = 0
 	}
 	a.lastNs = nowNs
@@ -113,6 +116,7 @@ func (s *Server) adopt(c *conn) {
 // release returns a connection to goroutines, if it is inline.
 func (s *Server) release(c *conn) {
 	if c.inline != nil {
+		c.copyBorrowed()
 		s.returnSocket(c)
 		s.start(c.resumeReading)
 	}
@@ -165,12 +169,17 @@ func (s *Server) readOnce(c *conn) {
 // writeInline sends what is pending, and leaves to a writer what the socket does not take. No other
 // goroutine uses an inline connection, so no lock is needed.
 func (s *Server) writeInline(c *conn) {
-	batch, lent := c.sealer.Seal(c.pending), c.lent
+	rest := c.sealer.Seal(c.pending)
 	c.pendingBytes = 0
-	n, _ := c.inline.TryWrite(batch) // the writer gets the error again
-	if rest := rawsock.Skip(batch, n); len(rest) > 0 {
-		c.pending, c.lent = nil, nil
+	for n := 1; n > 0 && len(rest) > 0; { // one call takes a limited number of buffers
+		n, _ = c.inline.TryWrite(rest) // the writer gets the error again
+		rest = rawsock.Skip(rest, n)
+	}
+	if len(rest) > 0 {
+		c.pending = rest
 		s.release(c)
+		rest, lent := c.pending, c.lent
+		c.pending, c.lent = nil, nil
 		c.startStallTimer()
 		s.start(func() {
 			if c.writeSealed(rest, lent) {
@@ -179,11 +188,11 @@ func (s *Server) writeInline(c *conn) {
 		})
 		return
 	}
-	for _, done := range lent {
+	for _, done := range c.lent {
 		done()
 	}
 	clear(c.pending)
 	clear(c.lent)
 	c.pending, c.lent = c.pending[:0], c.lent[:0]
-	c.writing = false
+	c.writing, c.borrowing = false, false
 }

@@ -25,6 +25,8 @@ type loopRig struct {
 	poller *link.Poller
 	nowNs  atomic.Int64
 
+	digests nvme.Digests // of new connections
+
 	received         []byte
 	readNs           int64
 	rejected, closed int
@@ -39,7 +41,7 @@ func (r *loopRig) Receive(_ int64, _ target.ConnID, readNs int64, pdu []byte) {
 }
 
 func newLoopRig(t *testing.T) *loopRig {
-	r := &loopRig{t: t}
+	r := &loopRig{t: t, digests: nvme.BothDigests}
 	l, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	if err == nil {
 		r.poller, err = link.NewHoldingPoller()
@@ -65,15 +67,15 @@ func (r *loopRig) until(done func() bool) {
 	}
 }
 
-// rigHost is the host's end of a connection with both digests.
+// rigHost is the host's end of a connection.
 type rigHost struct {
 	net.Conn
 	*loopRig
 	c *conn
 }
 
-func sealed(pdus ...[]byte) []byte {
-	return bytes.Join((&nvme.Sealer{Digests: nvme.BothDigests}).Seal(pdus), nil)
+func (r *loopRig) sealed(pdus ...[]byte) []byte {
+	return bytes.Join((&nvme.Sealer{Digests: r.digests}).Seal(pdus), nil)
 }
 
 func writeOf(sectors int) []byte {
@@ -90,7 +92,7 @@ func (r *loopRig) connect(queue uint16, trusted bool) *rigHost {
 	socket.SetDeadline(time.Now().Add(5 * time.Minute))
 	h := &rigHost{Conn: socket, loopRig: r}
 	cmd, data := nvme.Connect{Queue: queue, Host: "host"}.Command()
-	h.send(nvme.BothDigests.InitRequest(), cmd.PDU(1, data))
+	h.send(r.digests.InitRequest(), cmd.PDU(1, data))
 	h.c = r.conns[r.lastID]
 	h.c.trusted.Store(trusted)
 	return h
@@ -106,7 +108,7 @@ func (h *rigHost) expect(pdus ...[]byte) {
 }
 
 func (h *rigHost) send(pdus ...[]byte) {
-	h.Write(sealed(pdus...))
+	h.Write(h.sealed(pdus...))
 	h.expect(pdus...)
 }
 
@@ -118,10 +120,12 @@ func (h *rigHost) keepBusy() bool {
 	return h.c.inline != nil
 }
 
-func inlineHost(t *testing.T) *rigHost {
-	h := newLoopRig(t).connect(1, true)
+func inlineHost(t *testing.T) *rigHost { return newLoopRig(t).inlineHost() }
+
+func (r *loopRig) inlineHost() *rigHost {
+	h := r.connect(1, true)
 	if !h.keepBusy() {
-		t.Fatal("a busy queue is not inline")
+		r.t.Fatal("a busy queue is not inline")
 	}
 	unix.SetsockoptInt(h.c.inline.FD, unix.SOL_SOCKET, unix.SO_SNDBUF, 128<<10)
 	return h
@@ -132,7 +136,7 @@ func (h *rigHost) answer(n int) (want []byte) {
 	var outputs []target.Output
 	for i := range n {
 		pdu := append(nvme.DataHeader(1, nvme.DataBytesMax), bytes.Repeat([]byte{byte(i)}, nvme.DataBytesMax)...)
-		want = append(want, sealed(pdu)...)
+		want = append(want, h.sealed(pdu)...)
 		outputs = append(outputs, target.Output{Conn: h.c.id, Action: target.Send, Bytes: pdu,
 			Done: func() { clear(pdu) }})
 	}
@@ -177,7 +181,7 @@ func TestBothStreamsSurviveChangesOfMode(t *testing.T) {
 	for range 40 {
 		h.keepBusy()
 		pdus := slices.Repeat([][]byte{writeOf(1 + rnd.IntN(32))}, 1+rnd.IntN(24))
-		stream := sealed(pdus...)
+		stream := h.sealed(pdus...)
 		cut := 1 + rnd.IntN(min(len(stream), 20_000))
 		h.Write(stream[:cut])
 		h.poller.Wait(0)
@@ -197,7 +201,7 @@ func TestBothStreamsSurviveChangesOfMode(t *testing.T) {
 func TestTimeInTheSocketCounts(t *testing.T) {
 	for _, returned := range []bool{false, true} {
 		h := inlineHost(t)
-		h.Write(sealed(writeOf(8)))
+		h.Write(h.sealed(writeOf(8)))
 		for !h.c.inline.source.Readable {
 			h.poller.Wait(int64(time.Second))
 		}
@@ -218,7 +222,7 @@ func TestAnInlineConnectionEnds(t *testing.T) {
 		"by the target":    func(h *rigHost) { h.Send([]target.Output{{Conn: h.c.id, Action: target.Close}}) },
 		"too many answers": func(h *rigHost) { h.answer(nvme.QueueDepth + 1) },
 		"damaged header": func(h *rigHost) {
-			pdu := sealed(writeOf(1))
+			pdu := h.sealed(writeOf(1))
 			pdu[20]++
 			h.Write(pdu)
 			h.until(func() bool { return h.rejected == 1 })

@@ -16,5 +16,9 @@ func TestMutations(t *testing.T) {
 		"N1_RETURNED":   "TestTimeInTheSocketCounts",
 		"N7":            "TestUnreadAnswersAreBounded",
 		"N11_BUFFERS":   "TestInputIsBoundedWhileTheTargetIsBusy",
+
+		"BORROWED_WRITER":  "TestBorrowedDataIsNotUsedAfterItsTurn/goroutines",
+		"BORROWED_DIGEST":  "TestBorrowedDataIsNotUsedAfterItsTurn/digests",
+		"BORROWED_RELEASE": "TestBorrowedDataIsNotUsedAfterItsTurn/full_socket",
 	})
 }

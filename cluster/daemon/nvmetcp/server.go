@@ -172,7 +172,7 @@ func (s *Server) Send(outputs []target.Output) {
 	for _, out := range outputs {
 		switch c := s.conns[out.Conn]; out.Action {
 		case target.Send:
-			if c.enqueue(out.Bytes, out.Done) {
+			if c.enqueueOutput(&out) {
 				idle = append(idle, c)
 			}
 		case target.Trust:
@@ -184,8 +184,13 @@ func (s *Server) Send(outputs []target.Output) {
 			s.woke = true
 		}
 	}
+	budget := inlineWriteBytes
 	for _, c := range idle {
+		if c.inline != nil && c.pendingBytes > budget {
+			s.release(c)
+		}
 		if c.inline != nil {
+			budget -= c.pendingBytes
 			s.writeInline(c)
 		} else {
 			s.start(c.write)

@@ -34,6 +34,19 @@ type Output struct {
 	Action Action
 	Bytes  []byte // they belong to the transport
 	Done   func() // if not nil, the transport may call it after its last use of Bytes
+
+	// Borrowed replaces Bytes for the data of a long read. The transport must send or copy it
+	// before the node's next input.
+	Borrowed [][]byte
+}
+
+// Len returns the number of bytes to send.
+func (o *Output) Len() int {
+	n := len(o.Bytes)
+	for _, part := range o.Borrowed {
+		n += len(part)
+	}
+	return n
 }
 
 type conn struct {
@@ -167,11 +180,14 @@ func (t *Target) respond(q *conn, id uint16, status nvme.Status, result uint64) 
 	t.send(q, nvme.Completion{Result: result, Head: head, Queue: q.queue, ID: id, Status: status}.PDU())
 }
 
-func (t *Target) respondData(q *conn, id uint16, data []byte) { t.respondLent(q, id, data, nil) }
+func (t *Target) respondData(q *conn, id uint16, data []byte) {
+	t.respondWith(q, id, Output{Bytes: data})
+}
 
-func (t *Target) respondLent(q *conn, id uint16, data []byte, done func()) {
-	t.send(q, nvme.DataHeader(id, len(data)))
-	t.out = append(t.out, Output{Conn: q.id, Action: Send, Bytes: data, Done: done})
+func (t *Target) respondWith(q *conn, id uint16, data Output) {
+	t.send(q, nvme.DataHeader(id, data.Len()))
+	data.Conn, data.Action = q.id, Send
+	t.out = append(t.out, data)
 	t.respond(q, id, nvme.Success, 0)
 }
 

@@ -200,6 +200,7 @@ func (t *Target) Complete(nowNs int64, r hostio.Result) {
 	if r.Status == hostio.NoSpace || (r.Status == hostio.Done && !r.PoolFull) {
 		t.endWaitForSpace(cmd.controller)
 	}
+	data := Output{Bytes: r.Data, Done: r.Done, Borrowed: r.Borrowed}
 	switch status, final := finalErrors[r.Status]; {
 	case final:
 		t.finish(cmd, status)
@@ -217,9 +218,9 @@ func (t *Target) Complete(nowNs int64, r hostio.Result) {
 		t.respondData(cmd.controller.io, cmd.id, r.Data)
 	case cmd.request.Op != OpRead:
 		t.finish(cmd, nvme.Success)
-	case rule.Assert(len(r.Data) == cmd.request.Bytes, "a read returns all its data"):
+	case rule.Assert(data.Len() == cmd.request.Bytes, "a read returns all its data"):
 		t.forget(cmd)
-		t.respondLent(cmd.controller.io, cmd.id, r.Data, r.Done)
+		t.respondWith(cmd.controller.io, cmd.id, data)
 	default:
 		t.drop(cmd)
 	}
