@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net"
+	"net/netip"
 	"time"
 )
 
@@ -28,6 +29,7 @@ func Dial(ctx context.Context, address string, dial DialFunc) (net.Conn, error) 
 	if err != nil {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: err}
 	}
+	untried = sinkholesLast(untried)
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	results := make(chan attempt, len(untried))
@@ -55,6 +57,19 @@ func Dial(ctx context.Context, address string, dial DialFunc) (net.Conn, error) 
 		}
 	}
 	return nil, err
+}
+
+// sinkholesLast keeps a server on this machine from answering in place of the host.
+func sinkholesLast(addresses []netip.Addr) []netip.Addr {
+	var others, sinkholes []netip.Addr
+	for _, ip := range addresses {
+		if isSinkhole(ip) {
+			sinkholes = append(sinkholes, ip)
+		} else {
+			others = append(others, ip)
+		}
+	}
+	return append(others, sinkholes...)
 }
 
 // discard closes the connections of the attempts that have lost the race.

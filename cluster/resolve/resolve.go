@@ -9,6 +9,7 @@ import (
 	"maps"
 	"net"
 	"net/netip"
+	"slices"
 	"sync"
 	"time"
 )
@@ -128,11 +129,32 @@ func (r *resolver) run(host string, l *lookup) {
 	}
 	// Not even "no such host" erases an answer: with a search domain, an outage looks like that.
 	if l.err == nil {
+		l.found = withFallback(l.found, r.previous(host))
 		r.remember(host, l.found)
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	delete(r.running, host)
+}
+
+// isSinkhole reports whether an address is one that filtering or misconfigured name servers return
+// for every name.
+func isSinkhole(ip netip.Addr) bool {
+	return ip != placeholder && (ip.IsLoopback() || ip.IsUnspecified())
+}
+
+// withFallback appends the previous addresses to an answer that has only sinkholes. The answer may
+// be right, as for a tunnel, so it is kept too.
+func withFallback(found, previous []netip.Addr) []netip.Addr {
+	if slices.ContainsFunc(found, func(ip netip.Addr) bool { return !isSinkhole(ip) }) {
+		return found
+	}
+	return append(found, slices.DeleteFunc(slices.Clone(previous), isSinkhole)...)
+}
+
+// Plausible omits the sinkholes from the result of Lookup, unless it has nothing else.
+func Plausible(addresses []netip.Addr) []netip.Addr {
+	return prefer(addresses, func(ip netip.Addr) bool { return !isSinkhole(ip) })
 }
 
 // splitName splits host:port, and reports whether the host is a name.

@@ -56,7 +56,10 @@ func TestASlowOrDeadNameServer(t *testing.T) {
 			{fakeSystem{err: dead}, "[10.0.0.3]", 0},
 			{fakeSystem{err: &net.DNSError{IsNotFound: true}}, "[10.0.0.3]", 0},
 			{fakeSystem{err: dead}, "[10.0.0.3]", 0},
+			{fakeSystem{answer: "127.0.0.1"}, "[127.0.0.1 10.0.0.3]", 0},
+			{fakeSystem{answer: "0.0.0.0 ::"}, "[0.0.0.0 :: 10.0.0.3]", 0},
 			{fakeSystem{answer: "10.0.0.4"}, "[10.0.0.4]", 0},
+			{fakeSystem{answer: "127.0.1.1"}, "[127.0.1.1]", 0},
 		} {
 			*f = step.server
 			began := time.Now()
@@ -125,6 +128,27 @@ func TestOwnAddress(t *testing.T) {
 			t.Errorf("%+v: %s", step, got)
 		}
 	}
+}
+
+func TestANameServerThatAnswersWithLoopback(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		*fake(t) = fakeSystem{answer: "127.0.0.1", own: "10.0.0.1"}
+		Restore(Answers{"n1": {netip.MustParseAddr("10.0.0.1")}})
+		for use, want := range map[Use]string{ForNodes: "10.0.0.1:1", ForHosts: "10.0.0.1:1", Advertised: "10.0.0.1:1",
+			ForAdmin: "127.0.0.1:1"} {
+			if got, err := Own(t.Context(), "n1:1", use); got != want {
+				t.Errorf("use %d: %s, %v", use, got, err)
+			}
+		}
+		var tried []string
+		_, err := Dial(t.Context(), "n1:1", func(_ context.Context, _, address string) (net.Conn, error) {
+			tried = append(tried, address)
+			return nil, &net.OpError{Op: "dial"}
+		})
+		if err == nil || fmt.Sprint(tried) != "[10.0.0.1:1 127.0.0.1:1]" {
+			t.Errorf("tried %s: %v", tried, err)
+		}
+	})
 }
 
 func TestOldNamesMakeWayForNewOnes(t *testing.T) {

@@ -165,16 +165,32 @@ func allBlank(answers []peerAnswer, peers []string) error {
 // OwnPeer returns the only one of some cluster addresses that belongs to this machine.
 func OwnPeer(ctx context.Context, peers []string) (string, error) {
 	own := slices.DeleteFunc(slices.Clone(peers), func(addr string) bool {
-		host, _, _ := net.SplitHostPort(addr)
-		found, err := resolve.Lookup(ctx, host)
-		return err != nil || isForeign(found...)
+		found, err := resolve.Lookup(ctx, hostOf(addr))
+		return err != nil || isForeign(resolve.Plausible(found)...)
 	})
+	return onlyPeer(own)
+}
+
+// onlyPeer fails temporarily if the machine may yet get its address, or a correct answer from DNS.
+func onlyPeer(own []string) (string, error) {
+	const advice = "name this node's address with --advertise"
 	if len(own) == 1 {
 		return own[0], nil
 	}
-	err := refusal.New("name this node's address with --advertise", "%d of the --peers are this machine", len(own))
-	if len(own) == 0 { // it may yet get its address or name
+	isName := func(addr string) bool { return net.ParseIP(hostOf(addr)) == nil }
+	differs := func(addr string) bool { return hostOf(addr) != hostOf(own[0]) }
+	if slices.ContainsFunc(own, isName) && slices.ContainsFunc(own, differs) {
+		return "", temporaryError{error: refusal.New("check the name server, or "+advice,
+			"%s all resolve to this machine", strings.Join(own, ", "))}
+	}
+	err := refusal.New(advice, "%d of the --peers are this machine", len(own))
+	if len(own) == 0 {
 		return "", temporaryError{error: err}
 	}
 	return "", err
+}
+
+func hostOf(addr string) string {
+	host, _, _ := net.SplitHostPort(addr) // the configuration has been validated
+	return host
 }

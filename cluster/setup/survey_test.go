@@ -39,3 +39,17 @@ func TestOnlyTheFirstOfBlankPeersCreatesACluster(t *testing.T) {
 		}
 	}
 }
+
+func TestAMachineWaitsForAnUnambiguousAnswerFromDNS(t *testing.T) {
+	for own, waits := range map[string]bool{
+		"":                              true,
+		"n1:7770 n2:7770 n3:7770":       true,
+		"10.0.0.1:7770 n2:7770":         true,
+		"localhost:7770 localhost:7771": false,
+		"127.0.0.1:7770 127.0.0.2:7770": false,
+	} {
+		if _, err := onlyPeer(strings.Fields(own)); err == nil || Temporary(err) != waits {
+			t.Errorf("%q: %v", own, err)
+		}
+	}
+}
