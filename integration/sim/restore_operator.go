@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid/owner"
 )
 
 // unhealthy returns what keeps the cluster from full service with all its machines, or "".
@@ -124,6 +126,9 @@ func (r *restorer) ask(p *process, request wire.AdminRequest) (reply *wire.Admin
 func (r *restorer) forceVolumes(p *process) (possible bool) {
 	for i, v := range report.Judge(p.node.View(p.now())).Volumes {
 		l, back := r.ledgers[i], v.WentBack
+		if back == nil && strings.HasPrefix(v.Suspended, owner.TooFewIntact) {
+			return r.giveUp(l, v.Suspended) // the images lack the volume, or are marked as damaged
+		}
 		if back == nil {
 			continue
 		}

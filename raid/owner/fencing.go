@@ -234,6 +234,9 @@ func chainEnd(v *raid.Volume, rep *raid.Report, end raid.Seq) raid.Seq {
 	return n
 }
 
+// TooFewIntact begins the reason why a volume is not served although enough disks have answered.
+const TooFewIntact = "too few of its disks have intact, current data"
+
 const lostCommits = "its in-sync disks lack writes that are known to be committed"
 
 // reconcile decides from the reports which disks are kept and where the previous epoch ends; nil,
@@ -276,7 +279,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		}
 	}
 	if !v.SufficesOf(insync, f1) {
-		return nil, "fewer than k trustworthy in-sync disks of an extent answered the fence"
+		return nil, TooFewIntact + " without " + insync.Minus(f1).Text()
 	}
 	c.f, c.end = f1, endOf(v, in, f1, c.c0, c.short)
 	if len(f2) < len(f1) && v.SufficesOf(insync, f2) && !rule.Off("C15b") {
