@@ -57,7 +57,7 @@ func AwaitsWipe(d DiskID, start Epoch, damaged bool, list *InSyncList) bool {
 
 // Protection returns the protection of disk d, which need not belong to the volume any more.
 func (v *Volume) Protection(d DiskID) Protection {
-	if v.acceptsLoss() && !v.Forked() {
+	if (v.Unsure || v.acceptsLoss()) && !v.Forked() {
 		return Protection{}
 	}
 	p := Protection{From: v.ProtectedFrom, Hist: v.Hist}
@@ -71,9 +71,11 @@ func (v *Volume) Protection(d DiskID) Protection {
 // Loses reports whether continuing the volume would discard the commits that f describes.
 func (v *Volume) Loses(f Fork) bool { return v.Protection(f.Disk).Covers(f, nil) }
 
-// acceptsLoss reports whether the next Activate may discard writes at an operator's request.
+// acceptsLoss reports whether the next Activate may discard writes at an operator's request. Being
+// unsure is not enough: a disk's image can contradict Raft too, and no operator has seen that.
 func (v *Volume) acceptsLoss() bool {
-	return v.Unsure || v.Forced || len(v.GoneForGood) > 0 || len(v.RewindTo) > 0
+	recovered := v.Unsure && (v.Epoch >= v.LastActive+skippedEpochs || rule.Off("UNSURE_PROTECTED"))
+	return recovered || v.Forced || len(v.GoneForGood) > 0 || len(v.RewindTo) > 0
 }
 
 // inferProtection stands in for ProtectedFrom below feature level 15. Every way to accept a loss

@@ -122,11 +122,18 @@ func TestWhichCommitsAreProtected(t *testing.T) {
 
 func TestWhereProtectionBeginsAfterAnActivate(t *testing.T) {
 	for _, c := range []struct {
-		was, want Epoch
-		unsure    bool
-	}{{0, 2, false}, {1, 1, false}, {1, 4, true}} {
+		was, skipped, want Epoch
+		unsure             bool
+	}{
+		{was: 0, want: 2},
+		{was: 1, want: 1},
+		{was: 1, want: 1, unsure: true}, // an image contradicts Raft
+		{was: 1, want: 1, skipped: skippedEpochs},
+		{was: 1, want: 4 + skippedEpochs, skipped: skippedEpochs, unsure: true}, // a recovery
+	} {
 		before, _ := cutShort()
 		before.ProtectedFrom, before.LastActive = c.was, 3
+		before.Epoch += c.skipped
 		v := before.Clone()
 		before.Unsure = c.unsure
 		if v.Protect(before); v.ProtectedFrom != c.want {

@@ -103,6 +103,11 @@ func TestNoSpareReplacesADiskOfAForkedVolume(t *testing.T) {
 	printRun(t, runSeed(t, 10000000009182, options{features: featRestore}))
 }
 
+// The image of a mirror was taken while the other disk was stale, so it contradicts Raft.
+func TestAnUnsureVolumeOverwritesNoNewerDisk(t *testing.T) {
+	printRun(t, runSeed(t, 10000270103786, options{features: featRestore}))
+}
+
 // loseAWriteAfterAFork audits a volume that lacks an acknowledged write from before the images.
 func loseAWriteAfterAFork(w *world) {
 	l := w.startLedger(w.shape.volumes[0])
