@@ -48,6 +48,7 @@ const (
 	dueToGrow
 	lateZeros
 	twoHistories
+	replacedEvidence
 	exemptionKinds
 )
 
@@ -89,6 +90,7 @@ var exemptionNames = [exemptionKinds]string{
 	dueToGrow:            "pool was due to grow before it was defragmented",
 	lateZeros:            "write of zeros is answered after a reservation's fence",
 	twoHistories:         "only ledgers judge a restore that may have forked",
+	replacedEvidence:     "a spare has replaced a disk with newer writes",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -183,6 +183,10 @@ var diskExemptions = map[exemption]exemptionCase{
 }
 
 var finalExemptions = map[exemption]exemptionCase{
+	replacedEvidence: predicateCase(func(b *badState, legal bool) bool {
+		s := &membership.State{Disks: []membership.Disk{{ID: 1, UUID: diskUUID(choose(legal, 2, 1)), AttachGen: 2}}}
+		return b.w.replacedWhileDown(s, &hostDisk{id: 1, uuid: diskUUID(1), gen: 1})
+	}),
 	twoHistories: {"has lost write", func(t *testing.T, legal bool) (string, *exemptions) {
 		r := restoreStory(t, 2, 1, 1, func(hosts []*host) restorePlan {
 			if !legal {

@@ -109,7 +109,10 @@ func (c *invariants) afterStep(p *process, event bool) {
 // oneServes checks I8: at one instant at most one process finds its lease valid and the serving rule true for a volume. A stopped process counts,
 // because it could go on at any moment.
 func (c *invariants) oneServes() {
-	if c.w.history.strict || c.w.history.apart { // clocks that stand make leases worthless: disks are asked instead
+	if c.w.history.strict { // clocks that stand make leases worthless: disks are asked instead
+		return
+	}
+	if c.w.history.exempt.when(twoHistories, c.w.history.apart) {
 		return
 	}
 	seen := map[raid.VolumeID]int{}

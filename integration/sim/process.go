@@ -330,9 +330,7 @@ func (p *process) ready() {
 	if p.crashInEffects {
 		n = p.rnd.IntN(n + 1)
 	}
-	if p.w.history.single() {
-		p.judgeFrames(r.Frames)
-	}
+	p.judgeFrames(r.Frames)
 	p.w.fabric.send(p, r.NVMe)
 	for _, f := range effects[:n] {
 		f()
@@ -389,8 +387,10 @@ func (p *process) judgeFrames(frames []front.TxFrame) {
 			if !slices.Contains(macsOf(v, f.Path), frameSrc(b)) {
 				p.w.fail("node %d answers for slot %d on path %d from %v", p.index+1, frameSlot(b), f.Path, frameSrc(b))
 			}
-			p.w.history.sender = v.Data
-			p.w.history.emitted(p.w.sched.nowNs, p.server(v), b)
+			if p.w.history.single() {
+				p.w.history.sender = v.Data
+				p.w.history.emitted(p.w.sched.nowNs, p.server(v), b)
+			}
 		}
 	}
 }

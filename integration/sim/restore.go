@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -292,6 +293,7 @@ func (r *restorer) switchSite(off bool) {
 func (r *restorer) startMachines() {
 	w := r.w
 	for i, h := range r.order {
+		r.admitEvidence(h)
 		h.start()
 		for _, o := range r.order[:i] {
 			w.peers.setCut(h.index, o.index, false)
@@ -314,7 +316,7 @@ func (r *restorer) fork() {
 	w.history.rolledBack, w.history.forked, w.history.apart = true, true, true
 	for _, l := range r.ledgers {
 		l.fork = r.evidence(l.vol)
-		w.note("volume %d: %+v", l.vol, *l.fork)
+		w.note("volume %d: Raft knows the writes up to %d ns", l.vol, l.fork.recordedNs)
 	}
 	r.startMachines()
 	for _, l := range r.ledgers {
@@ -333,10 +335,11 @@ func (r *restorer) fork() {
 // evidence finds the writes that some disk or Raft log still knows to be committed.
 func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
 	nowNs := r.w.sched.nowNs
-	f := &ledgerFork{imageNs: r.images[0].takenNs, restoredNs: nowNs, keptFromNs: nowNs, metNs: forever}
+	f := &ledgerFork{imageNs: r.images[0].takenNs, restoredNs: nowNs, keptFromNs: nowNs, metNs: forever,
+		known: map[*hostDisk]raid.Seq{}}
 	for _, h := range r.w.hosts {
 		for _, d := range h.disks {
-			f.commit = max(f.commit, d.durableCommit(vol))
+			f.known[d] = d.durableCommit(vol)
 		}
 		switch {
 		case r.losesLog(h):
@@ -347,6 +350,25 @@ func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
 		}
 	}
 	return f
+}
+
+// admitEvidence counts the commit points on a machine's disks, just before the machine starts.
+func (r *restorer) admitEvidence(h *host) {
+	s := cmp.Or(r.w.newestState(), &membership.State{})
+	for _, l := range r.ledgers {
+		for _, d := range h.disks {
+			if f := l.fork; f != nil && f.known[d] > f.commit && !r.w.replacedWhileDown(s, d) {
+				f.commit = f.known[d]
+			}
+		}
+	}
+}
+
+// replacedWhileDown reports whether a spare has taken a disk's place. No node opens such a disk
+// again, so its newer writes stay on it unnoticed. The manual states that limit.
+func (w *world) replacedWhileDown(s *membership.State, d *hostDisk) bool {
+	row := s.Disk(d.id)
+	return w.history.exempt.when(replacedEvidence, row != nil && row.UUID != d.uuid && row.AttachGen > d.gen)
 }
 
 func (r *restorer) losesLog(h *host) bool {

@@ -34,6 +34,7 @@ type ledgerFork struct {
 	// The evidence: a disk knows this commit point, and a Raft log the writes up to that time.
 	commit     raid.Seq
 	recordedNs int64
+	known      map[*hostDisk]raid.Seq // each disk's commit point; it counts once its machine starts
 
 	keptFromNs int64 // no operator has discarded the writes that were sent since
 }
