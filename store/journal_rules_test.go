@@ -149,6 +149,9 @@ func TestTheHeadNeverOverwritesTheTail(t *testing.T) {
 			t.Errorf("%+v: fits: %v", c, fits)
 		}
 	}
+	if wrapped := (journal{size: 10, tail: position{off: 8}, head: position{off: 2, lsn: 1}}); wrapped.used() != 4 {
+		t.Errorf("a journal that wraps uses %d bytes", wrapped.used())
+	}
 	if full := (journal{size: 10, head: position{lsn: 1}}); full.used() != 10 {
 		t.Error("a full journal counts as empty")
 	}
@@ -203,7 +206,8 @@ func TestNoGroupIsWrittenWhileAnotherIsInFlight(t *testing.T) {
 }
 
 func TestMalformedCheckpointsAreRejected(t *testing.T) {
-	good := encodeImage(&imageState{version: formatBlank, vols: []*volume{newVolume(3)}, blank: []byte{1}})
+	good := encodeImage(&imageState{version: formatBlank, vols: []*volume{newVolume(3), newVolume(4)},
+		blank: []byte{1}})
 	badFlag := bytes.Clone(good)
 	badFlag[imageHeaderBytes+7*8] = 2
 	if _, err := decodeImage(good); err != nil {
@@ -265,5 +269,53 @@ func TestRecordsAreReusedWithinBounds(t *testing.T) {
 		if reused != want {
 			t.Errorf("%d records of %d blocks are reused, want %d", reused, blocks, want)
 		}
+	}
+}
+
+func TestAReplyWaitsUntilEverythingLoggedIsDurable(t *testing.T) {
+	j := journal{dev: newFlawedDevice(64 << 10), vols: &volumes{}, size: 1 << 30, building: &group{}}
+	var out []raid.DiskReply
+	reply := func() []raid.DiskReply { return make([]raid.DiskReply, 1) }
+	j.log(entry{kind: entryFence})
+	if j.hold(&out, reply); !j.joins(pageBytes, 0) {
+		t.Error("a second request needs its own group")
+	}
+	j.beginGroup()
+	if j.hold(&out, reply); len(out) > 0 || len(j.inflight.done) != 2 || j.idle() {
+		t.Errorf("%d replies leave before the sync", len(out))
+	}
+	if j.log(entry{kind: entryFence}); j.groupWanted() {
+		t.Error("the next group does not wait for the sync")
+	}
+}
+
+func TestAGroupWithoutSpaceIsNotWritten(t *testing.T) {
+	dev := newFlawedDevice(64 << 10)
+	j := journal{dev: dev, vols: &volumes{}, size: 2 * pageBytes, building: someGroup()}
+	rule.WithoutAssertions(func() {
+		if err := j.beginGroup().Run(); err == nil || dev.writes > 0 {
+			t.Errorf("%d writes: %v", dev.writes, err)
+		}
+	})
+}
+
+func TestOnlyALaterGroupProvesThatTheJournalHasLostOne(t *testing.T) {
+	j, _ := journalWith(t, someGroup())
+	j.head = j.tail
+	for lsn, want := range map[uint64]bool{4: true, 5: false} {
+		if later, _ := j.laterThan(lsn); later != want {
+			t.Errorf("group 5 is later than group %d: %v", lsn, later)
+		}
+	}
+}
+
+func TestARecordReturnsItsBuffer(t *testing.T) {
+	var p recordPool
+	returned := false
+	r := p.copyOf(&raid.Record{})
+	r.buffer.Done = func() { returned = true }
+	p.give(r)
+	if p.give(&record{Record: &raid.Record{}}); !returned || len(p.free) != 1 {
+		t.Errorf("returned: %v; %d records are kept, but the second came from the journal", returned, len(p.free))
 	}
 }

@@ -38,6 +38,13 @@ func (c *replayCase) image(further uint64) []byte {
 	return encodeImage(&imageState{lsn: c.jrn.head.lsn - 1 + further, vols: c.vols.all})
 }
 
+func (c *replayCase) append(t *testing.T, g *group) {
+	t.Helper()
+	if err := formed(&c.jrn, g); err != nil {
+		t.Fatal(err)
+	}
+}
+
 // recordEntry returns batch 1, which fills blocks with a value.
 func recordEntry(value byte, numbers ...uint32) entry {
 	rec := &raid.Record{Epoch: 1, Seq: 1}
@@ -91,6 +98,8 @@ func TestOpeningFailsWithAnyOfItsWrites(t *testing.T) {
 		c.reset(t)
 		c.jrn.log(recordEntry(1, 0))
 		c.jrn.log(entry{kind: entryCommit, vol: 7, seq: 1})
+		c.jrn.log(entry{kind: entryCommit, vol: 8, seq: 1}) // of a deleted volume
+		c.jrn.log(entry{kind: entryFill, vol: 7, seq: 1, gen: 1, blocks: recordEntry(1, 5).rec.Blocks})
 		c.SyncAll()
 		copy(c.dev.b[c.dev.Size()-512:], tableMagic)
 		c.dev.writes, c.dev.failingWrite = 0, write
@@ -109,6 +118,12 @@ func TestAJournalThatLacksWhatTheCheckpointNeedsIsDamaged(t *testing.T) {
 	for lacks, prepare := range map[string]func(){
 		"nothing": func() { c.checkpoint(c.image(0)) },
 		"a group": func() { c.checkpoint(c.image(1)) },
+		"a group before a later one": func() {
+			first := c.jrn.base + c.jrn.head.off
+			c.append(t, &group{})
+			c.append(t, &group{})
+			c.dev.b[first]++
+		},
 		"a record": func() {
 			c.vols.find(7).push(&record{Record: recordEntry(1, 0).rec})
 			c.checkpoint(c.image(0))
@@ -130,9 +145,7 @@ func TestAnUnreadableLongWriteMattersOnlyUntilItIsApplied(t *testing.T) {
 		e := recordEntry(1, 0)
 		e.long = []longRun{{n: 1, chunk: 9}}
 		g := &group{entries: []entry{e}}
-		if err := formed(&c.jrn, g); err != nil {
-			t.Fatal(err)
-		}
+		c.append(t, g)
 		if !applied {
 			c.vols.find(7).push(&record{Record: e.rec, lsn: g.lsn})
 		}
@@ -158,5 +171,36 @@ func TestASecondCopyOfARecordRepairsOnlyItsLostBlocks(t *testing.T) {
 	}
 	if !bytes.Equal(copies, []byte{1, 2, 1, 1}) {
 		t.Errorf("the blocks come from the copies %v", copies)
+	}
+}
+
+func TestATornLongWriteCountsOnlyIfALaterGroupProvesItDurable(t *testing.T) {
+	var c replayCase
+	c.reset(t)
+	e, at := recordEntry(1, 0), c.jrn.head
+	e.long = []longRun{{n: 1, chunk: 9}}
+	for followed, g := range []*group{{entries: []entry{e}}, {}} {
+		c.append(t, g)
+		if _, _, _, valid, err := c.jrn.read(at); valid != (followed > 0) || err != nil {
+			t.Errorf("before %d groups: valid: %v, %v", followed, valid, err)
+		}
+	}
+}
+
+func TestACheckpointSaysWhichRecordsAndBlocksAreAlive(t *testing.T) {
+	var c replayCase
+	for _, applied := range []bool{false, true} {
+		c.reset(t)
+		e, dead := recordEntry(1, 0, 1, 2), []bool{true, false, true}
+		if !applied {
+			c.vols.find(7).push(&record{Record: e.rec, dead: dead})
+		}
+		c.jrn.log(e)
+		c.SyncAll()
+		c.checkpoint(c.image(0))
+		v := MustOpen(t, c.dev, Config{}).vols.find(7)
+		if v.damaged || (len(v.log) == 0) != applied || (!applied && !slices.Equal(v.log[0].dead, dead)) {
+			t.Errorf("applied: %v, damaged: %v, records: %+v", applied, v.damaged, v.log)
+		}
 	}
 }
