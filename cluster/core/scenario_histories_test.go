@@ -241,3 +241,31 @@ func TestNodesRevertedToBeforeTheUpgradeAreNoticed(t *testing.T) {
 		}
 	}
 }
+
+func TestOnlyAVoterThatIsAheadEndsTheLeadersTerm(t *testing.T) {
+	l := runningLab(t, 3)
+	leader, _ := l.box(1).node.group.Leader()
+	n, peer := l.box(leader).node, leader%3+1
+	for _, voter := range []bool{false, true} {
+		h := l.box(peer).node.History()
+		h.Own.History.Last.Index += 9
+		h.Voter = h.Voter && voter
+		if n.Peer(l.now, peer, &wire.PeerMessage{History: h}); n.group.IsLeader() == voter {
+			t.Errorf("it votes: %v, and the leader stays: %v", voter, !voter)
+		}
+	}
+}
+
+func TestAReplacedNodeHaltsNoMember(t *testing.T) {
+	l := runningLab(t, 2)
+	n1 := l.box(1).node
+	n1.State().Node(2).Successor = 3
+	claim := n1.History()
+	claim.Own.History.Last.Digest++
+	if n1.Peer(l.now, 2, &wire.PeerMessage{History: claim}); n1.Divergence() != nil {
+		t.Fatal("n1 has halted")
+	}
+	if n1.MeetHistory(l.now, claim); n1.Divergence() == nil || n1.leaseValidAt(l.now) {
+		t.Fatal("n1 ignores the evidence of its own disk, or keeps its lease")
+	}
+}

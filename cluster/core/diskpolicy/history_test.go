@@ -30,3 +30,14 @@ func TestADiskOfAnotherHistoryIsNotOpened(t *testing.T) {
 		x.expect(0, c.want)
 	}
 }
+
+func TestOnlyABackupOfThisClusterWithMarksDatesADisk(t *testing.T) {
+	ahead := membership.History{Last: membership.Position{Index: 99}}
+	marked := membership.History{Last: ahead.Last, Marks: []membership.Mark{{After: 98}}}
+	x := newTable(t)
+	for _, use := range []LastUse{{Cluster: cluster, History: ahead}, {History: marked}, LastUseOf([][]byte{{1}})} {
+		if !x.p.sharesHistory(x.s, &Disk{LastUse: use}, 3) {
+			t.Errorf("a disk waits because of %+v", use)
+		}
+	}
+}
