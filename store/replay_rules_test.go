@@ -38,7 +38,7 @@ func (c *replayCase) image(further uint64) []byte {
 	return encodeImage(&imageState{lsn: c.jrn.head.lsn - 1 + further, vols: c.vols.all})
 }
 
-func (c *replayCase) append(t *testing.T, g *group) {
+func (c *replayCase) write(t *testing.T, g *group) {
 	t.Helper()
 	if err := formed(&c.jrn, g); err != nil {
 		t.Fatal(err)
@@ -70,6 +70,7 @@ func TestWhyADiskDoesNotOpen(t *testing.T) {
 		"an unreadable superblock": {func() { unreadable(0); c.config.Patient = true }, ErrUnread},
 		"an unreadable checkpoint": {func() { unreadable(newest()); c.config.Patient = true }, ErrUnread},
 		"a malformed checkpoint":   {func() { c.checkpoint([]byte{1}) }, ErrSuperblock},
+		"a torn checkpoint":        {func() { c.checkpoint(c.image(0)); c.dev.b[newest()+24]++ }, ErrSuperblock},
 		"of another format":        {func() { c.checkpoint(newer) }, ErrSuperblock},
 		"a malformed chunk set":    {func() { c.super.version = formatBlank; c.checkpoint(newer) }, ErrSuperblock},
 	} {
@@ -120,8 +121,8 @@ func TestAJournalThatLacksWhatTheCheckpointNeedsIsDamaged(t *testing.T) {
 		"a group": func() { c.checkpoint(c.image(1)) },
 		"a group before a later one": func() {
 			first := c.jrn.base + c.jrn.head.off
-			c.append(t, &group{})
-			c.append(t, &group{})
+			c.write(t, &group{})
+			c.write(t, &group{})
 			c.dev.b[first]++
 		},
 		"a record": func() {
@@ -145,7 +146,7 @@ func TestAnUnreadableLongWriteMattersOnlyUntilItIsApplied(t *testing.T) {
 		e := recordEntry(1, 0)
 		e.long = []longRun{{n: 1, chunk: 9}}
 		g := &group{entries: []entry{e}}
-		c.append(t, g)
+		c.write(t, g)
 		if !applied {
 			c.vols.find(7).push(&record{Record: e.rec, lsn: g.lsn})
 		}
@@ -180,7 +181,7 @@ func TestATornLongWriteCountsOnlyIfALaterGroupProvesItDurable(t *testing.T) {
 	e, at := recordEntry(1, 0), c.jrn.head
 	e.long = []longRun{{n: 1, chunk: 9}}
 	for followed, g := range []*group{{entries: []entry{e}}, {}} {
-		c.append(t, g)
+		c.write(t, g)
 		if _, _, _, valid, err := c.jrn.read(at); valid != (followed > 0) || err != nil {
 			t.Errorf("before %d groups: valid: %v, %v", followed, valid, err)
 		}
@@ -202,5 +203,33 @@ func TestACheckpointSaysWhichRecordsAndBlocksAreAlive(t *testing.T) {
 		if v.damaged || (len(v.log) == 0) != applied || (!applied && !slices.Equal(v.log[0].dead, dead)) {
 			t.Errorf("applied: %v, damaged: %v, records: %+v", applied, v.damaged, v.log)
 		}
+	}
+}
+
+func TestAReplayKnowsWhetherAResyncHasEnded(t *testing.T) {
+	var c replayCase
+	for _, base := range []raid.Seq{0, 9} {
+		c.reset(t)
+		c.jrn.log(c.vols.find(7).streamEntry())
+		if base > 0 {
+			c.jrn.log(entry{kind: entryFill, vol: 7, seq: base, last: true})
+		}
+		c.SyncAll()
+		if v := MustOpen(t, c.dev, Config{}).vols.find(7); v.base != base || v.held.unfinished() != (base == 0) {
+			t.Errorf("complete up to %d, want %d; the resync: %+v", v.base, base, v.held)
+		}
+	}
+}
+
+// Its blocks must not be overwritten before a later group proves that group durable.
+func TestAVolumeKnowsTheGroupOfItsLastLongWrite(t *testing.T) {
+	var c replayCase
+	c.reset(t)
+	e, v := recordEntry(1, 0), c.vols.find(7)
+	e.long = []longRun{{n: 1, chunk: 9}}
+	v.push(&record{Record: e.rec})
+	c.jrn.log(e)
+	if g := c.jrn.beginGroup().g; v.long.lsn != g.lsn {
+		t.Errorf("group %d, want %d", v.long.lsn, g.lsn)
 	}
 }
