@@ -27,7 +27,9 @@ func testGFS2(t *testing.T, protocol string) {
 // reports it. So the hosts do not update them periodically, and the replaying host goes first.
 const (
 	rareStatfs        = "statfs_quantum=3600"
-	statfsAfterReplay = "if dmesg | grep 'Updated master statfs'; then echo 1 > /sys/fs/gfs2/db:shared/statfs_sync; fi"
+	statfsAfterReplay = `if dmesg -c | grep 'Updated master statfs'; then
+		echo 1 > /sys/fs/gfs2/db:shared/statfs_sync
+	fi`
 )
 
 // followGFS2Guide lengthens corosync's timeout, because an emulated guest may pause for seconds.

@@ -79,6 +79,7 @@ find usr/lib/udev/rules.d usr/lib/systemd/system-generators usr/lib/systemd/syst
 	grep -vE 'udev-default|storage|99-systemd|fstab|sysv|journald|udevd|modules-load|sysctl|remote-fs|networking' |
 	grep -vE 'agent|pacemaker|watchdog|corosync|dlm|fs2|lvm|-dm|blk-avail' | xargs rm
 echo 'interval = 10' >> etc/watchdog.conf
+rm -rf etc/ssl/certs # parsing them would make each HTTPS request of the fence agent time out
 echo dm_mod > etc/modules
 printf 'Storage=volatile\nReadKMsg=no\n' >> etc/systemd/journald.conf
 cd /; umount $0.mnt`
