@@ -128,7 +128,8 @@ func (c *invariants) afterDisk(d *driver) {
 
 func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 	if c.w.history.exempt.when(remadeVolume, s.comes && v.Start == 0) { // what it had of the volume is gone
-		*s = shadow{disk: s.disk, vol: s.vol, fenceSaid: s.fenceSaid}
+		image := s.rolled && c.w.count.counts[imageRestored] > 0 // it repeats a migration that has ended
+		*s = shadow{disk: s.disk, vol: s.vol, fenceSaid: s.fenceSaid, rolled: image}
 	}
 	if s.left && v.Fence == 0 && v.Damaged { // its node has started anew with an older state, by which the disk lacks its shards
 		c.w.history.exempt[leftVolume]++
