@@ -4,6 +4,7 @@ import (
 	"os"
 	"os/exec"
 	"slices"
+	"strings"
 	"testing"
 
 	"clade/cluster/core/report"
@@ -111,4 +112,38 @@ func TestANodeThatKnowsNoPresentKeyRejoins(t *testing.T) {
 	restore()
 	old.start()
 	old.until("it has rejoined", allHealthy)
+}
+
+// advises waits until a node's status has a problem or notice that contains all the texts.
+func (n *labNode) advises(texts ...string) {
+	n.until("it advises "+texts[0], func(s *report.LocalStatus) bool {
+		return slices.ContainsFunc(slices.Concat(s.Problems, s.Notices), func(p report.Problem) bool {
+			return !slices.ContainsFunc(texts, func(x string) bool { return !strings.Contains(p.What+p.Do, x) })
+		})
+	})
+}
+
+func TestARemovedNodeWithAnotherHistoryStopsOnlyItself(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 3, 0)
+	l.stopAll()
+	removed := l.nodes[2]
+	restoreOld := l.takeImages(l.nodes[1:]...)
+	l.startAll()
+	l.allUp()
+	l.nodes[0].propose(&membership.NodeLeave{Node: removed.r.id.Node})
+	for _, n := range l.nodes[:2] {
+		n.until("the node is removed", func(s *report.LocalStatus) bool { return len(s.Nodes) == 2 })
+	}
+	l.stopAll()
+	restoreCurrent := l.takeImages(l.nodes[1])
+	restoreOld()
+	l.nodes[1].start()
+	removed.start()
+	removed.until("the images serve", func(s *report.LocalStatus) bool { return s.LeaseValid })
+	l.stopAll()
+	restoreCurrent()
+	l.startAll()
+	removed.advises("was removed from the cluster", "they need no recovery")
+	l.nodes[0].until("the cluster continues", allHealthy)
 }

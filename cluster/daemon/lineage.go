@@ -52,13 +52,13 @@ func (p *peers) meet(l *mesh.Lineage) {
 	}
 }
 
-// obsoleteNotices reports replaced nodes that have tried to connect recently.
+// obsoleteNotices reports nodes with obsolete directories that have tried to connect recently.
 func (p *peers) obsoleteNotices() (out []report.Problem) {
 	maps.DeleteFunc(p.obsolete, func(_ string, at time.Time) bool { return time.Since(at) > 10*time.Second })
 	for _, name := range slices.Sorted(maps.Keys(p.obsolete)) {
 		out = append(out, report.Problem{Key: "obsolete-" + name, Do: "follow the advice in its status or log",
-			What: fmt.Sprintf("%s runs from a data directory that is older than the node's replacement, "+
-				"probably after a restore, and is refused", name)})
+			What: fmt.Sprintf("%s runs from a data directory that is older than the node's replacement or "+
+				"the cluster's recovery, probably after a restore, and is refused", name)})
 	}
 	return out
 }

@@ -47,7 +47,7 @@ type peers struct {
 	offloading bool // see package offload
 
 	adopted  uint64               // the members are those of this index, if it is not applied yet: see meet
-	obsolete map[string]time.Time // when replaced nodes last tried to connect, by name
+	obsolete map[string]time.Time // when obsolete nodes last tried to connect, by name
 }
 
 func newPeers(r *Runtime) *peers {
@@ -240,10 +240,15 @@ func members(s *membership.State) (all []mesh.Peer) {
 func (p *peers) problems(replaceAdvice string) (out []report.Problem) {
 	halted := p.node.Divergence() != nil
 	for why, id := range p.mesh.Refusals() {
-		if halted && why == mesh.Superseded {
-			why.Next = "if the other nodes still serve, and you do not need this machine's data, they need no " +
-				"recovery: stop this node, " + replaceAdvice
-		} else if halted { // the advice assumes a single history
+		const needless = "if the other nodes still serve, and you do not need this machine's data, they need no " +
+			"recovery: "
+		switch {
+		case !halted:
+		case why == mesh.Superseded:
+			why.Next = needless + "stop this node, " + replaceAdvice
+		case why.Former:
+			why.Next = needless + why.Next
+		default: // the advice assumes a single history
 			continue
 		}
 		if why.Rejoin {

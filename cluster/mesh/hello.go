@@ -148,6 +148,7 @@ type Reason struct {
 	Next string `json:"next"`
 
 	Rejoin bool `json:"rejoin,omitempty"` // the node should add the command that replaces it
+	Former bool `json:"former,omitempty"` // the cluster has continued without the node
 }
 
 func (r Reason) Error() string { return (&refusal.Error{What: r.What, Next: r.Next}).Error() }

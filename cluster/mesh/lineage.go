@@ -3,6 +3,7 @@ package mesh
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"clade/cluster/core/wire"
@@ -24,7 +25,8 @@ type Lineages interface {
 	Lineage(context.Context) *Lineage
 	// Meet takes the lineage of a key's owner, if a member has vouched for the key.
 	Meet(context.Context, membership.PublicKey, *Lineage) bool
-	// Obsolete says that the predecessor of the named node is running.
+	// Obsolete says that the named node runs from a directory that predates its replacement, or a
+	// recovery of the cluster.
 	Obsolete(name string)
 }
 
@@ -72,6 +74,26 @@ func (m *Mesh) answerLineage(ctx context.Context, h *Hello, w *Welcome) error {
 		m.opt.Lineages.Obsolete(h.Name)
 	}
 	return nil
+}
+
+// recoveredFrom reports whether this cluster had the given id before a recovery.
+func (m *Mesh) recoveredFrom(cluster membership.UUID) bool {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return cluster != m.opt.Self.Cluster && slices.Contains(m.ancestors, cluster)
+}
+
+// refusePredecessor answers a node from before a recovery. It must not stop that node, because the
+// recovery may have been a drill.
+func (m *Mesh) refusePredecessor(name string) Reason {
+	why := Reason{What: "the cluster was recovered after this data directory was written (clade recover)",
+		Next: "unless that was a drill, this node has outdated data, and must join again", Former: true}
+	if why.Rejoin = m.nodeNamed(name) != 0; !why.Rejoin {
+		why.Next += ". For that, stop it, move its data directory away, then run: clade join, clade disk attach"
+	} else if m.opt.Lineages != nil {
+		m.opt.Lineages.Obsolete(name)
+	}
+	return why
 }
 
 // Adopt replaces the members with those of a newer lineage, until the next SetPeers and Follow.

@@ -142,6 +142,8 @@ func (m *Mesh) judge(h *Hello) error {
 		return nil
 	case m.opt.Self.Node == 0:
 		return errors.New("this machine is not a node yet")
+	case m.recoveredFrom(h.Cluster):
+		return m.refusePredecessor(h.Name)
 	case h.Cluster != m.opt.Self.Cluster:
 		return fmt.Errorf("this node belongs to cluster %x, not %x", m.opt.Self.Cluster[:4], h.Cluster[:4])
 	case h.To != 0 && h.To != m.opt.Self.Node:
@@ -163,8 +165,10 @@ func (m *Mesh) judgeMember(h *Hello) error {
 	case m.former(h.Node) && m.nodeNamed(h.Name) > h.Node:
 		return Superseded
 	case m.former(h.Node):
-		return refuse("to use its machine again, join with a new data directory: clade join",
+		why := refuse("stop it. To use its machine again, join with a new data directory: clade join",
 			"node %d was removed from the cluster", h.Node)
+		why.Former = true
+		return why
 	case m.opt.Keys != nil && m.opt.Keys.Trusts() && m.opt.Keys.Of(h.Node) == membership.PublicKey{}:
 		return refuse("wait until it has reached another member of the cluster, which tells it",
 			"node %q was away, and has not heard of node %d yet", m.opt.Self.Name, h.Node)

@@ -105,6 +105,8 @@ type Mesh struct {
 	duplicates map[raid.NodeID]duplicate
 	recorded   []Peer // as given to SetPeers, including this node
 
+	ancestors []membership.UUID // all ids that the cluster has had; guarded by mu
+
 	swapped atomic.Bool // a member has answered at another's address since the last search
 
 	duplicateSince, duplicateLast int64 // when this process was first and last refused as a second one
@@ -135,6 +137,7 @@ func (m *Mesh) Follow(s *membership.State) {
 	m.applied.Store(s.Applied)
 	m.next.Store(uint64(s.NextNode))
 	m.mu.Lock()
+	m.ancestors = append(append(m.ancestors[:0], s.Cluster), s.Recoveries.Ancestors...)
 	clear(m.names)
 	for i := range s.Nodes {
 		m.names[s.Nodes[i].Name] = s.Nodes[i].ID
