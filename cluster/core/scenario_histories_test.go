@@ -88,6 +88,9 @@ func TestTwoHistoriesHaltAllNodes(t *testing.T) {
 		fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 1, Epoch: 99}}
 		l.box(2).send(n1, &wire.PeerMessage{Request: fence})
 		l.expectHalted()
+		if s := n1.status(); s.Nodes[1].State == "down" {
+			t.Error("a connected node is reported as down")
+		}
 		if n1.node.State().History().Last != history || disk.String() != data || disk.Fence() == fence.Epoch {
 			t.Fatal("the other history has changed n1")
 		}

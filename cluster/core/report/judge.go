@@ -75,7 +75,9 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	markReceiving(out.Volumes)
 	markConditions(out.Volumes)
 	judgeGroups(out)
-	out.upgradeNotice()
+	if !w.halted() { // its history may predate the other nodes' upgrades
+		out.upgradeNotice()
+	}
 	if s.Has(membership.CapKeys) && s.Open() {
 		out.notice("open", "create the first volume when all machines have joined; "+
 			"from then on a machine needs a token to join: clade node invite",

@@ -33,6 +33,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.diskPlaces(out)
 	w.admissionProblems(out)
 	if w.State.Former(w.Self) || w.halted() { // other nodes ignore it, so it knows nothing about them
+		w.countAnswering(out.Nodes)
 		out.Health = "down"
 		return
 	}

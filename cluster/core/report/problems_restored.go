@@ -115,16 +115,21 @@ func (b *WentBack) datesBetterThan(other *WentBack) bool {
 	return b.AtMs != 0 && b.AtMs < other.AtMs
 }
 
+const undoRestore = "put the current disks back, or restore all machines from images of the same moment"
+
 func (s *Status) wentBackProblem(v *VolumeStatus) *Problem {
 	b := v.WentBack
 	force := func(flag string) string {
 		command := refusal.Command("volume", "force", v.Address, flag)
-		if !membership.CapCommitFloors.At(s.FeatureLevel) {
-			return "clade upgrade finish, then " + command
+		switch {
+		case membership.CapCommitFloors.At(s.FeatureLevel):
+			return command
+		case slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State == "down" }):
+			return "start or replace the nodes that are down, then clade upgrade finish, then " + command
 		}
-		return command
+		return "clade upgrade finish, then " + command
 	}
-	do := "put the current disks back, or restore all machines from images of the same moment"
+	do := undoRestore
 	fallback := "the newer data is lost permanently, to continue with the older data: " + force("--old-data")
 	switch {
 	case v.Forcing != nil && v.Forcing.Rewinding:

@@ -130,6 +130,9 @@ func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
 	} else if f := v.Forcing; s.Leader != 0 && f != nil && f.Needless && !f.Unsure {
 		do = "a failover should end this in a moment; if not, start the nodes that are down, and see the other problems"
 	}
+	if allUp && v.Suspended != "" { // disks from before a migration report only that they are damaged
+		fallback = "disks were restored from images, " + undoRestore
+	}
 	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
 		fallback = "the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
 			"To continue without those writes: clade disk detach N, then " + v.forceCommand() +

@@ -80,6 +80,9 @@ func (r rescue) planSides(ctx context.Context, s *report.LocalStatus, keep strin
 		Unheard: survey.Unheard, status: s}
 	p.Forcing, p.KeepRunning = nil, "" // those describe lost disks
 	if p.WentBack.Forked() && keep == keepRestored {
+		if v.Space != nil {
+			p.Effects = []string{"Snapshots taken in that time are lost, and snapshots deleted in that time return."}
+		}
 		return p, nil
 	}
 	p.Rewind, p.NoRewind = survey.Disks, survey.Why
@@ -107,8 +110,9 @@ func (p *sidePlan) command(v *report.VolumeStatus, oldData bool) (*membership.Ke
 			"Bring back the current disks. To use the older data instead: "+force("--old-data"),
 			"volume %s: %s", named(v), p.status.WentBackText(b))
 	case len(p.Rewind) == 0:
-		return nil, refusal.Fail(refusal.Refused, fmt.Sprintf("Bring back the current disks, or restore the volume "+
-			"from a backup. To salvage what other disks hold, first run: clade disk detach %d", b.Disks[0]),
+		return nil, refusal.Fail(refusal.Refused, fmt.Sprintf("Bring back the current disks, restore all machines "+
+			"from images of the same moment, or restore the volume from a backup. To salvage what other disks hold, "+
+			"first run: clade disk detach %d", b.Disks[0]),
 			"volume %s has no consistent older state: %s", named(v), p.NoRewind)
 	}
 	return &membership.KeepSide{Vol: v.ID, LastActive: b.LastActive, Fork: b.Fork, Rewind: p.Rewind}, nil

@@ -287,7 +287,7 @@ func (f *recoverFlags) awaitMachines(ctx context.Context, r *recovery.Recovery, 
 			wait, text := f.wait-time.Since(since), "Waiting for "+missingNodes(r.Plan)
 			if f.accepts(r.Plan) == nil && !f.keep {
 				wait = min(wait, recoverLate)
-				text += fmt.Sprintf("; nothing would be lost without these machines, so the recovery continues in %s",
+				text += fmt.Sprintf("; the recovery can do without these machines, and continues in %s",
 					max(wait, 0).Round(time.Second))
 			} else {
 				text += fmt.Sprintf(", for up to %s. If they are lost permanently, run this command again with "+

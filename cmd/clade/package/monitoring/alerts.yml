@@ -25,7 +25,7 @@ groups:
         for: 30s
         labels: {severity: critical}
         annotations:
-          summary: No majority of Clade's voters is up, so all volumes stand still.
+          summary: Clade has no quorum, or two histories after a restore, so no volume is served.
           command: clade status
 
       - alert: CladeInvariantViolated

@@ -72,7 +72,7 @@ tests:
         alertname: CladeNoQuorum
         exp_alerts:
           - exp_labels: {severity: critical}
-            exp_annotations: {summary: "No majority of Clade's voters is up, so all volumes stand still.", command: clade status}
+            exp_annotations: {summary: "Clade has no quorum, or two histories after a restore, so no volume is served.", command: clade status}
       - {eval_time: 5m, alertname: CladeVolumeDown, exp_alerts: []}
 
   - name: a volume stands still
@@ -211,7 +211,7 @@ tests:
         alertname: CladeNoQuorum
         exp_alerts:
           - exp_labels: {severity: critical, job: west}
-            exp_annotations: {summary: "No majority of Clade's voters is up, so all volumes stand still.", command: clade status}
+            exp_annotations: {summary: "Clade has no quorum, or two histories after a restore, so no volume is served.", command: clade status}
       - eval_time: 18m
         alertname: CladeNotMeasured
         exp_alerts:
