@@ -131,6 +131,7 @@ func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
 		do = "a failover should end this in a moment; if not, start the nodes that are down, and see the other problems"
 	}
 	if allUp && v.Suspended != "" { // disks from before a migration report only that they are damaged
+		do = "see the other problems. The volume waits for this reason: " + v.Suspended
 		fallback = "disks were restored from images, " + undoRestore
 	}
 	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
