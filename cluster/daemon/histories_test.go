@@ -123,6 +123,25 @@ func (n *labNode) advises(texts ...string) {
 	})
 }
 
+func TestAnImageFromBeforeARecoveryIsToldToJoinAgain(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 3, 3)
+	l.awaitBackups()
+	l.stopAll()
+	old := l.nodes[2]
+	restore := l.takeImages(old)
+	for _, n := range l.nodes[1:] {
+		n.loses()
+	}
+	l.recoverAll(l.nodes[0])
+	l.nodes[0].until("all nodes vote", func(*report.LocalStatus) bool { return l.nodes[0].voters() == 3 })
+	old.kill()
+	restore()
+	old.start()
+	old.advises("the cluster was recovered", "clade join TOKEN --replace --dir "+old.dir)
+	l.nodes[0].advises("n3 runs from a data directory that is older")
+}
+
 func TestARemovedNodeWithAnotherHistoryStopsOnlyItself(t *testing.T) {
 	t.Parallel()
 	l := readyLab(t, 3, 0)
