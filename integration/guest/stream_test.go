@@ -36,6 +36,26 @@ func TestAStreamSurvivesFailovers(t *testing.T) {
 	}
 }
 
+// TestAStreamSurvivesFailoversOverNVMe does the same with a thin volume. After each kill, the new
+// owner serves the rest of the stream without one of the disks.
+func TestAStreamSurvivesFailoversOverNVMe(t *testing.T) {
+	needLong(t)
+	spec := lab.Spec{NoSAN: true}
+	spec.CacheBytes = 16 << 20
+	s := newNVMeLab(t, spec).bootNVMe(Features{Kernel: Linux612}, Spec{Name: "nv"}, 1)
+	defer s.logEvidence()
+	s.attachGuest(nvmeHostNQN, nvmeNoAuth)
+	device := s.sh("clade host connect db --nvme 10.78.0.1")
+	s.awaitPaths()
+	load := Load{Name: "stream", Kind: "stream", Path: device, Bytes: streamMiB << 20}
+	must(t, s.m.Start(within(t, progressMax), load))
+	s.interruptStream(s.m, 0)
+	s.interruptStream(s.m, streamMiB)
+	result := s.stopLoad(within(t, progressMax), s.m, load.Name)
+	t.Logf("%d MiB written and verified", result.Operations/2)
+	s.expectNotLogged(s.m, "(WRITE", "Buffer I/O error")
+}
+
 // interruptStream kills the owner during the pass that begins at an offset of the load's cycle, in
 // MiB. It tries again if the pass may have ended before the kill.
 func (s *site) interruptStream(m *Machine, start int) {
