@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"path/filepath"
 	"time"
@@ -31,7 +32,8 @@ func (b *bencher) compare(ctx context.Context) {
 
 func (b *bencher) compareRow(ctx context.Context, row string) error {
 	spec := b.shape(row)
-	spec.NVMe = b.setup.nvme
+	spec.NVMe, spec.CacheBytes = b.setup.nvme, b.setup.cacheMiB*mib
+	b.setup.noRestart = b.setup.noRestart || b.setup.degraded
 	var prepare preparation
 	if b.setup.thin {
 		prepare = (*site).useThinVolume
@@ -101,6 +103,11 @@ func (b *bencher) compareOnNewClusters(ctx context.Context, c *comparison, turn,
 		if err := x.setUp(ctx); err != nil {
 			return err
 		}
+		if b.setup.degraded {
+			if err := b.degrade(ctx, x.site); err != nil {
+				return err
+			}
+		}
 	}
 	b.measurePairs(ctx, c, turn, rounds)
 	if b.stalls && c.current.spec.Nodes >= 3 { // fewer nodes have no quorum without the owner
@@ -108,6 +115,19 @@ func (b *bencher) compareOnNewClusters(ctx context.Context, c *comparison, turn,
 		b.moveToFront(tableStall)
 	}
 	return nil
+}
+
+// degrade fills the site's volume, and kills the last node.
+func (b *bencher) degrade(ctx context.Context, s *site) error {
+	if err := b.fillFor(ctx, s, findLoad("sd")); err != nil {
+		return err
+	}
+	nodes := s.lab.NodeNames()
+	if err := s.lab.Place(ctx, 1, nodes[0]); err != nil {
+		return err
+	}
+	s.killed = nodes[len(nodes)-1]
+	return errors.Join(s.lab.Do(lab.FaultKillAll, s.killed), s.look(ctx))
 }
 
 func (b *bencher) measurePairs(ctx context.Context, c *comparison, turn, rounds int) {

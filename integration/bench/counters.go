@@ -30,7 +30,7 @@ func (s *site) readCounters(ctx context.Context) counters {
 	if s.lab == nil {
 		return unknown
 	}
-	for _, node := range s.lab.NodeNames() {
+	for _, node := range s.liveNodes() {
 		metrics, err := s.lab.Metrics(ctx, node)
 		if err != nil {
 			return unknown
@@ -45,7 +45,7 @@ func (s *site) readCounters(ctx context.Context) counters {
 		sum.bytes += value("go_memstats_alloc_bytes_total")
 		sum.collections += value("go_gc_duration_seconds_count")
 		sum.coreSeconds = append(sum.coreSeconds, value("clade_core_turn_seconds_sum"))
-		sum.diskSeconds += value("clade_disk_sync_seconds_sum") / float64(len(s.lab.NodeNames()))
+		sum.diskSeconds += value("clade_disk_sync_seconds_sum") / float64(len(s.liveNodes()))
 	}
 	return sum
 }

@@ -55,17 +55,20 @@ var loads = []*load{
 	{loadRepeated, "1 MiB sequential read from disk, repeated", "read", true, true, 4},
 }
 
-// extraLoads are measured only when two builds are compared.
+// extraLoads are measured only when two builds are compared, or for the manual.
 var extraLoads = []*load{
+	{"s1", "1 MiB sequential read from disk, qd 1", "read", true, true, 1},
 	{"m1", "1 MiB random read from disk, qd 1", "read", true, true, 1},
 	{"scan", "8 KiB sequential read from disk, qd 1", "read", true, true, 1},
 	{"mix", "4 KiB reads and writes, qd 16", "mixed", false, false, 16},
+	{"mw", "1 MiB random write", "write", false, true, 4},
 }
 
 // patterns has the large loads that are not 1 MiB in sequence.
 var patterns = map[string][]string{
 	"z4":   {"--size", "128KiB", "--random"}, // the default record size of ZFS
 	"m1":   {"--size", "1MiB", "--random"},
+	"mw":   {"--size", "1MiB", "--random"},
 	"scan": {"--size", "8KiB", "--sequential"},
 }
 

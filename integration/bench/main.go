@@ -96,6 +96,8 @@ type setup struct {
 	sizeMiB    uint64
 	noRestart  bool
 	nvme, thin bool
+	degraded   bool
+	cacheMiB   int64
 }
 
 func main() {
@@ -134,6 +136,8 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	if kind == &compareBenchmark {
 		f.BoolVar(&b.setup.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
 		f.BoolVar(&b.setup.thin, "thin", false, "use thin volumes")
+		f.BoolVar(&b.setup.degraded, "degraded", false, "kill a node after filling the volume; implies --no-restart")
+		f.Int64Var(&b.setup.cacheMiB, "cache", 0, "MiB of each node's cache (default: as a node chooses)")
 	}
 	var hardware pflag.FlagSet
 	b.hardware.HardwareFlags(&hardware)

@@ -12,7 +12,7 @@ import (
 // should be too large for them to wrap around.
 var manualBenchmark = benchmark{title: "The manual's table", each: 8 * time.Second, rounds: 3, sizeMiB: 2048,
 	rows:  []string{rowAoE + ", new", rowAoE + ", aged", rowNVMe + ", new", rowNVMe + ", aged"},
-	loads: []string{"d16", "z4", "sd", "w16", "sw"}, measure: (*bencher).measureForManual}
+	loads: []string{"d16", "z4", "sd", "w16", "mw", "sw"}, measure: (*bencher).measureForManual}
 
 const tableManual = "Three nodes, layout 2+1; writes include their write-back"
 

@@ -35,6 +35,7 @@ type site struct {
 	lab       *lab.Lab // nil: the target is no Clade
 	disks     []string // files whose pages are thrown away before a cold read
 	contents  contents
+	killed    string // the node that is down; empty: none
 	down      func() error
 
 	nvme *lab.NVMeReport // nil: the initiator uses AoE
@@ -231,12 +232,16 @@ func (s *site) emptyCachesOnline(ctx context.Context) error {
 // rotateOwners hands the first volume to the next node, and each further one to the node after.
 func (s *site) rotateOwners(ctx context.Context) error {
 	owner, err := lab.OwnerOf(ctx, s.lab, 1)
-	nodes := s.lab.NodeNames()
+	nodes := s.liveNodes()
 	for slot := 1; slot <= len(s.addresses) && err == nil; slot++ {
 		target := nodes[(slices.Index(nodes, owner)+slot)%len(nodes)]
 		err = s.lab.Place(ctx, uint8(slot), target)
 	}
 	return err
+}
+
+func (s *site) liveNodes() []string {
+	return slices.DeleteFunc(s.lab.NodeNames(), func(name string) bool { return name == s.killed })
 }
 
 // look notes which volumes, processes and files the site's lab has.
@@ -256,6 +261,9 @@ func (s *site) look(ctx context.Context) error {
 		s.addresses = append(s.addresses, report.Volumes[i].Address)
 	}
 	for _, n := range report.Nodes {
+		if n.Name == s.killed {
+			continue
+		}
 		if n.Pid == 0 || n.GuardianPid == 0 {
 			return fmt.Errorf("%s: node %s does not run", s.row, n.Name)
 		}
