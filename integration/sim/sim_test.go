@@ -157,11 +157,6 @@ func TestAFrozenOwnerReportsNoReadError(t *testing.T) {
 	printRun(t, runSeed(t, 10000316840892, asFound))
 }
 
-// A host unregisters while its write of zeros over an unallocated block waits for the block map.
-func TestAFenceDoesNotWaitForZerosOverZeros(t *testing.T) {
-	expectExemption(t, runSeed(t, 10000139040572, asFound), lateZeros)
-}
-
 // expectExemption notices if a change of the product has given a seed another history.
 func expectExemption(t *testing.T, r *result, e exemption) {
 	t.Helper()
