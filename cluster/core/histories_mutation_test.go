@@ -16,6 +16,7 @@ func TestMutationsOfHistories(t *testing.T) {
 		"HISTORY_DEAF":     "TestTwoHistoriesHaltAllNodes",
 		"HISTORY_LATER":    "TestAForkAfterTheHandshakeIsNoticed",
 		"HISTORY_ELECTION": "TestRestoredNodesElectTheCurrentOne",
+		"AWAIT_VOTERS":     "TestRestoredNodesWaitForARunningVoter",
 		"HISTORY_SNAPSHOT": "TestARelayedSnapshotOfAnotherHistoryIsRejected",
 		"HISTORY_REMOVED":  "TestARemovedNodeHaltsNoMember",
 		"KEEP_DISCARDS":    "TestADiskDeletesADiscardedHistoryFirst",

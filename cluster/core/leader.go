@@ -15,6 +15,7 @@ import (
 	"clade/raid"
 	"clade/raid/backoff"
 	"clade/raid/owner"
+	"clade/raid/rule"
 )
 
 // leaderDuty is what the leader does about the others' health, and what every node does for it.
@@ -33,6 +34,7 @@ type leaderDuty struct {
 	groups    groupDuty
 
 	was     raid.NodeID // the leader when this node last looked
+	beganNs int64       // when it first looked for one
 	stoodNs int64       // when this node last stood for election on its own initiative
 	standNs int64       // how long it waits before it stands again
 	silent  raid.NodeID // the leader that this node has stopped following because its heartbeats had stopped
@@ -295,15 +297,33 @@ func (n *Node) leaderLost(id raid.NodeID) {
 // standAgainNs is how long a node waits before it stands for election again. It doubles each time.
 const standAgainNs = 20 * ms
 
+// awaitVotersNs is how long a node that has just started waits for connections to all voters before
+// it stands. Nodes that were restored from images would otherwise elect each other.
+const awaitVotersNs = 250 * ms
+
 // standStep avoids waiting for an election time-out when there is no leader: after a start of the
 // whole cluster, or if the other nodes refused this one's candidacy because they had yet to notice
 // the last leader's death.
 func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
+	l.beganNs = cmp.Or(l.beganNs, nowNs)
 	if lead, _ := g.Leader(); lead != 0 || nowNs-l.stoodNs < l.standNs {
+		return
+	}
+	if nowNs-l.beganNs < awaitVotersNs && l.peers.lacksVoter(g) && !rule.Off("AWAIT_VOTERS") {
 		return
 	}
 	l.stoodNs, l.standNs = nowNs, backoff.New(standAgainNs, math.MaxInt64).Next(l.standNs)
 	l.peers.stand(g, l.silent)
+}
+
+// lacksVoter reports whether some voter is not connected.
+func (p *peerTable) lacksVoter(g *consensus.Group) bool {
+	for _, m := range g.View().Members {
+		if !m.Learner && m.Node != p.self && !p.up(m.Node) {
+			return true
+		}
+	}
+	return false
 }
 
 // stand makes this node a candidate if it is the lowest voter that is connected, and a majority of

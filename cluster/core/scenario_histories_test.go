@@ -136,6 +136,17 @@ func TestRestoredNodesElectTheCurrentOne(t *testing.T) {
 	})
 }
 
+func TestRestoredNodesWaitForARunningVoter(t *testing.T) {
+	l, host := restoredMajority(t)
+	l.isolate(l.box(1), true)
+	l.box(2).start(false)
+	l.box(3).start(false)
+	l.pass(200 * ms)
+	l.isolate(l.box(1), false)
+	l.until("the cluster is healthy", func() bool { return l.box(1).status().Health == "healthy" })
+	host.expectSector(1, 0, 2)
+}
+
 func TestMerelyOldNodesStopNothing(t *testing.T) {
 	for restored, want := range map[int]byte{1: 2, 3: 1} {
 		l := runningLab(t, 3)
