@@ -57,11 +57,13 @@ func AwaitsWipe(d DiskID, start Epoch, damaged bool, list *InSyncList) bool {
 
 // Protection returns the protection of disk d, which need not belong to the volume any more.
 func (v *Volume) Protection(d DiskID) Protection {
-	if (v.Unsure || v.acceptsLoss()) && !v.Forked() {
+	m := v.Member(d)
+	judgedByTakeover := v.Unsure && m != nil // Raft may have forgotten the end of its epoch
+	if (judgedByTakeover || v.acceptsLoss()) && !v.Forked() {
 		return Protection{}
 	}
 	p := Protection{From: v.ProtectedFrom, Hist: v.Hist}
-	if m := v.Member(d); m != nil {
+	if m != nil {
 		p.Since = m.Since
 		p.From = cmp.Or(p.From, v.inferProtection(m))
 	}

@@ -96,6 +96,9 @@ func TestWhichCommitsAreProtected(t *testing.T) {
 		"of a previous member": {recorded(func() {
 			v.Members, list = v.Members[:2], &InSyncList{Epoch: 2, In: DiskSet{3}, No: 1}
 		}), true},
+		"of a previous member, while unsure": {recorded(func() {
+			v.Members, v.Unsure = v.Members[:2], true
+		}), true},
 		"during a recovery":  {recorded(func() { v.Unsure = true }), false},
 		"a forced recovery":  {recorded(func() { v.Forced = true }), false},
 		"during a force":     {recorded(func() { v.GoneForGood = DiskSet{3} }), false},
