@@ -27,6 +27,7 @@ type hostDisk struct {
 	recoverNs   int64 // how much longer it takes to open
 	rotten      bool  // sectors have gone bad
 	rottenImage bool
+	restored    bool // from an image
 }
 
 // errCrashed is the error of a device whose process has ended, errGone of one that was pulled out, errDeaf of one whose reads fail for a while.

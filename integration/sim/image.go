@@ -50,6 +50,7 @@ func (image *machineImage) restore() {
 		d := x.of
 		d.id, d.gen = x.identity.Disk, x.identity.AttachGen
 		d.replace(x.contents.Clone(w.rnd.Uint64()))
+		d.restored = true
 		w.checks.forgetDisk(d)
 	}
 }

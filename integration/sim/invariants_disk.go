@@ -126,9 +126,15 @@ func (c *invariants) afterDisk(d *driver) {
 	}
 }
 
+// allocates reports whether the newest state has a growth or a migration onto a disk.
+func (c *invariants) allocates(d raid.DiskID, vol raid.VolumeID) bool {
+	v := c.w.newestState().Volume(vol)
+	return v != nil && v.AllocatesOn(d)
+}
+
 func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 	if c.w.history.exempt.when(remadeVolume, s.comes && v.Start == 0) { // what it had of the volume is gone
-		image := s.rolled && c.w.count.counts[imageRestored] > 0 // it repeats a migration that has ended
+		image := s.rolled && d.hd.restored && !c.allocates(d.id, s.vol) // it repeats a migration that has ended
 		*s = shadow{disk: s.disk, vol: s.vol, fenceSaid: s.fenceSaid, rolled: image}
 	}
 	if s.left && v.Fence == 0 && v.Damaged { // its node has started anew with an older state, by which the disk lacks its shards

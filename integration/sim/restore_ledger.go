@@ -22,6 +22,7 @@ type ledger struct {
 	lastNs   int64 // when the newest request began that has succeeded
 
 	intact bool        // enough in-sync disks were not restored, or a preview has said so
+	forced bool        // an operator has kept the copy that a preview has promised
 	fork   *ledgerFork // nil: every acknowledged write must survive
 }
 

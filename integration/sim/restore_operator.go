@@ -84,8 +84,26 @@ func (r *restorer) repair() bool {
 			return false
 		}
 	}
+	if l, why := r.withoutCopy(); l != nil {
+		return r.giveUp(l, why)
+	}
 	r.awaitHealth()
 	return true
+}
+
+// withoutCopy returns a volume that the images lack, or hold only on disks that are marked as
+// damaged. One for which a preview has promised a copy does not count.
+func (r *restorer) withoutCopy() (_ *ledger, why string) {
+	leader := r.w.findProcess(func(p *process) bool { return p.node.Group().IsLeader() })
+	if leader == nil {
+		return nil, ""
+	}
+	for i, v := range report.Judge(leader.node.View(leader.now())).Volumes {
+		if l := r.ledgers[i]; v.WentBack == nil && !l.forced && strings.HasPrefix(v.Suspended, owner.TooFewIntact) {
+			return l, v.Suspended
+		}
+	}
+	return nil, ""
 }
 
 func (w *world) findProcess(matches func(*process) bool) *process {
@@ -126,9 +144,6 @@ func (r *restorer) ask(p *process, request wire.AdminRequest) (reply *wire.Admin
 func (r *restorer) forceVolumes(p *process) (possible bool) {
 	for i, v := range report.Judge(p.node.View(p.now())).Volumes {
 		l, back := r.ledgers[i], v.WentBack
-		if back == nil && strings.HasPrefix(v.Suspended, owner.TooFewIntact) {
-			return r.giveUp(l, v.Suspended) // the images lack the volume, or are marked as damaged
-		}
 		if back == nil {
 			continue
 		}
@@ -159,6 +174,7 @@ func (r *restorer) forceVolumes(p *process) (possible bool) {
 		if reply := r.ask(p, proposal(c.CommandType(), c)); reply.Err != "" {
 			r.fail("the previewed command fails: " + reply.Err)
 		}
+		l.forced = true
 	}
 	return true
 }
