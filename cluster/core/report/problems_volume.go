@@ -124,15 +124,16 @@ func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
 		func(x NodeStatus) bool { return x.State == "up" && len(x.Paths) > 0 }) {
 		return "no running node has a SAN interface: name one in san of a node's config.toml, and restart that node", ""
 	}
-	do = "start the nodes that are down. Hosts can then use it again automatically"
-	if allUp {
-		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
-	} else if f := v.Forcing; s.Leader != 0 && f != nil && f.Needless && !f.Unsure {
-		do = "a failover should end this in a moment; if not, start the nodes that are down, and see the other problems"
-	}
-	if allUp && v.Suspended != "" { // disks from before a migration report only that they are damaged
+	switch f := v.Forcing; {
+	case allUp && v.Suspended != "": // disks from before a migration report only that they are damaged
 		do = "see the other problems. The volume waits for this reason: " + v.Suspended
 		fallback = "disks were restored from images, " + undoRestore
+	case allUp:
+		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
+	case s.Leader != 0 && f != nil && f.Needless && !f.Unsure:
+		do = "a failover should end this in a moment; if not, start the nodes that are down, and see the other problems"
+	default:
+		do = "start the nodes that are down. Hosts can then use it again automatically"
 	}
 	if f := v.Forcing; allUp && f != nil && f.Unsure && f.Needless {
 		fallback = "the nodes log \"newer writes may be on disk N\", that disk was damaged after clade recover. " +
