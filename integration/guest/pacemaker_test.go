@@ -67,7 +67,13 @@ func testPacemaker(t *testing.T, protocol string) {
 	s.each(awaitMount+"\n"+startWriter, db2)
 	s.awaitFiles(db2)
 	s.each(restartPacemaker, db1)
-	s.each("until grep 'may still hold old writes' /var/log/pacemaker/pacemaker.log; do sleep 5; done", db1)
+	// Unfencing is not repeated before the next change, and may come before db1's fencer is ready.
+	s.each(`for try in $(seq 99); do
+			grep 'may still hold old writes' /var/log/pacemaker/pacemaker.log && break
+			[ $((try % 12)) != 0 ] || crm_attribute --node db1 --name try --update $try || :
+			sleep 5
+		done
+		[ $try != 99 ]`, db1)
 	s.each("until grep 'Unfencing of db1.*failed' /var/log/pacemaker/pacemaker.log; do sleep 5; done", db2)
 	s.each(options+`printf '%s\n' action=status plug=db1 $options | fence_clade | grep OFF`, db2)
 	s.awaitFiles(db2)
