@@ -128,6 +128,7 @@ func (c *checkpoints) flushWanted() bool {
 // flush returns the job that flushes the device's cache.
 func (c *checkpoints) flush() *SyncJob {
 	c.flushing, c.flushAsked, c.pages.unsynced = &SyncJob{dev: c.dev, cp: c.cp}, false, 0
+	c.flushing.pages, c.pages.cachedWrites = c.pages.cachedWrites, 0
 	if c.cp != nil {
 		c.flushing.covers = c.cp.phase
 	}
@@ -256,7 +257,7 @@ func (c *checkpoints) write(nowNs int64) error {
 	if err := c.dev.Sync(); err != nil {
 		return fmt.Errorf("checkpoint: sync: %w", err)
 	}
-	c.pages.unsynced = 0
+	c.pages.unsynced, c.pages.cachedWrites = 0, 0
 	if err := c.writeImage(nowNs); err != nil {
 		return err
 	}

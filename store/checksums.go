@@ -14,14 +14,15 @@ import (
 // them cannot be read now.
 type checksums struct {
 	pageCache
-	dev         device.Device
-	super       *super // of the newest checkpoint
-	vols        *volumes
-	nowNs       int64             // the disk's clock
-	unsynced    int               // bytes written in regions since the device's cache was last flushed
-	replaying   bool              // Open has not yet checkpointed: pages may be torn
-	skippedPage bool              // Open had to do without a page that could not be read
-	unread      map[uint64]Outage // by chunk: pages that could not be read; nil: all could
+	dev          device.Device
+	super        *super // of the newest checkpoint
+	vols         *volumes
+	nowNs        int64             // the disk's clock
+	unsynced     int               // bytes written in regions since the device's cache was last flushed
+	cachedWrites int               // pages written since then
+	replaying    bool              // Open has not yet checkpointed: pages may be torn
+	skippedPage  bool              // Open had to do without a page that could not be read
+	unread       map[uint64]Outage // by chunk: pages that could not be read; nil: all could
 	// Chunks whose region was never written, so that their pages on the device say nothing; nil:
 	// format 2.
 	blank chunkSet
@@ -173,6 +174,7 @@ func (c *checksums) write(n int) error {
 			break
 		}
 		for copies := 0; copies == 0 || (p.remade && copies < 2); copies++ {
+			c.cachedWrites++
 			p.version++
 			p.stamp = c.super.seq + 1
 			p.which = 1 - p.which

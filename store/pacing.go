@@ -139,6 +139,7 @@ func (d *Disk) pace() {
 		d.vols.load.saturated(d.clockNs)
 	}
 	p.on = p.on && d.clockNs < p.untilNs
+	d.observeLoad()
 	if !d.vols.mayPace() {
 		return
 	}

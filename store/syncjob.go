@@ -26,6 +26,7 @@ type SyncJob struct {
 	covers checkpointPhase // and how far it was
 
 	beganNs int64 // of a group
+	pages   int   // that a flush has to write
 
 	state jobState  // written by the holder of the disk, before another goroutine gets the job
 	once  sync.Once // runs the job: from Run, or from a flush that needed it earlier

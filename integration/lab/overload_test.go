@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"os"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -14,8 +15,16 @@ import (
 	"clade/store/device"
 )
 
-// benchIOPS runs 'clade bench' on the initiator's host.
-func benchIOPS(t *testing.T, l *Lab, args string) float64 {
+// benchResult is a part of what 'clade bench' prints.
+type benchResult struct {
+	IOPS    float64 `json:"iops"`
+	Latency struct {
+		MaxUs float64 `json:"max"`
+	} `json:"latency_us"`
+}
+
+// runBench runs 'clade bench' on the initiator's host.
+func runBench(t *testing.T, l *Lab, args string) (result benchResult) {
 	t.Helper()
 	var out, said bytes.Buffer
 	cmd := l.command("bench", strings.Fields("bench --json --destroy --timeout 120s "+args))
@@ -24,12 +33,11 @@ func benchIOPS(t *testing.T, l *Lab, args string) float64 {
 	if err := cmd.Wait(); err != nil {
 		t.Fatalf("%s: %v: %s", args, err, &said)
 	}
-	var result struct {
-		IOPS float64 `json:"iops"`
-	}
 	must(t, json.Unmarshal(out.Bytes(), &result))
-	return result.IOPS
+	return result
 }
+
+func benchIOPS(t *testing.T, l *Lab, args string) float64 { return runBench(t, l, args).IOPS }
 
 // disruptions returns the log lines about dropped disks, suspended volumes and lost leases.
 func disruptions(t *testing.T, l *Lab) (lines []string) {
@@ -99,6 +107,42 @@ func TestUnevenOverloadDropsNoDisk(t *testing.T) {
 	loads.Wait()
 	if after := disruptions(t, l); len(after) > len(before) {
 		t.Errorf("before the load: %q\nafterwards: %q", before, after)
+	}
+}
+
+// The healthy disks are saturated, and n3's disk loses half of its speed every four seconds. The
+// simulator bounds the delays, as they depend on this machine's load here.
+func TestADyingDiskIsDroppedUnderOverload(t *testing.T) {
+	if !*long {
+		t.Skip("takes two minutes: -lab.long")
+	}
+	for _, size := range []string{"4KiB", "64KiB"} {
+		t.Run(size, func(t *testing.T) {
+			l, nvme := cloudLab(t, Spec{Nodes: 3, Layout: "2+1", Slots: 2})
+			before := disruptions(t, l)
+			capsOf := func(iops int64) device.Caps { return device.Caps{IOPS: iops, BytesPerSecond: iops * 64e3} }
+			must(t, l.CapDisks(AllNodes, capsOf(300)))
+			load := nvme + " e7.1 --op write --depth 127 --warm-up 0 --size " + size
+			healthy := runBench(t, l, load+" --seconds 8")
+			var dying sync.WaitGroup
+			defer dying.Wait()
+			dying.Go(func() {
+				for iops := int64(300); iops >= 10; iops = iops * 84 / 100 {
+					if err := l.CapDisks("n3", capsOf(iops)); err != nil {
+						t.Error(err)
+					}
+					time.Sleep(time.Second)
+				}
+			})
+			failing := runBench(t, l, load+" --seconds 28")
+			lines := slices.DeleteFunc(disruptions(t, l), func(line string) bool { return slices.Contains(before, line) })
+			t.Logf("the longest write took %.1f s with healthy disks, and %.1f s with a dying one: %q",
+				healthy.Latency.MaxUs/1e6, failing.Latency.MaxUs/1e6, lines)
+			other := func(line string) bool { return !strings.Contains(line, " disk=3 ") }
+			if len(lines) == 0 || slices.ContainsFunc(lines, other) {
+				t.Error("the volume should have dropped disk 3, and no other")
+			}
+		})
 	}
 }
 

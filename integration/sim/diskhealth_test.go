@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"cmp"
 	"flag"
 	"fmt"
 	"math"
@@ -12,7 +13,7 @@ import (
 )
 
 var (
-	diskTable = flag.Bool("disk-table", false, "TestBusyAndFailingDisks: run all rows")
+	diskTable = flag.Bool("disk-table", false, "run all scenarios of busy and failing disks")
 	loadSeeds = flag.Uint64("load-seeds", 1, "TestLoadAloneDropsNoDisk: number of seeds, beginning at -start")
 )
 
@@ -30,6 +31,8 @@ type diskScenario struct {
 	uneven  bool // there are two more nodes, and two volumes get most of the load
 	hard    bool
 	failing bool
+	limitMs int64        // by which the failure may delay a write; 0: 3 s
+	cluster func(*shape) // may be nil
 	// step is called every diskStepNs. The victim stores the first volume, but is not its owner.
 	step func(victim *host, ns int64)
 }
@@ -62,9 +65,57 @@ var diskScenarios = []diskScenario{
 		}
 	}},
 	{name: "slows", limits: fastSSD, sectors: 32, seconds: 20, failing: true, step: func(h *host, ns int64) {
-		iops := max(int64(200*math.Exp2(-float64(ns)/2e9)), 1)
-		h.throttle(throttle{disks: device.Caps{IOPS: iops, BytesPerSecond: iops * 64e3}})
+		h.throttle(throttle{disks: dyingDisk(ns, 2*second)})
 	}},
+}
+
+// dyingDisk returns the speed of a disk that began to slow down ns ago.
+func dyingDisk(ns, halfLifeNs int64) device.Caps {
+	iops := max(int64(200*math.Exp2(-float64(ns)/float64(halfLifeNs))), 1)
+	return device.Caps{IOPS: iops, BytesPerSecond: iops * 64e3}
+}
+
+// healthyNs is how long the rows with a full load run before the failure.
+const healthyNs = 2 * second
+
+// saturatedRows has further failures and clusters. Their hosts saturate the healthy disks too.
+func saturatedRows() (rows []diskRow) {
+	slows := func(h *host, ns int64) { h.disks[0].gate.queue.caps = dyingDisk(ns, 2*second) }
+	creeps := func(h *host, ns int64) { h.disks[0].gate.queue.caps = dyingDisk(ns+8*second, 8*second) }
+	costNs := func(ns int64) int64 { return second / dyingDisk(ns, 2*second).IOPS }
+	writeBack := func(h *host) *detour { return &h.disks[0].gate.queue.slowWriteBack }
+	reads := func(h *host) *detour { return &h.disks[0].gate.queue.slowReads }
+	for _, s := range []diskScenario{
+		{name: "slows-64KiB", sectors: 128, step: slows},
+		{name: "creeps", step: creeps},
+		// The disk holds this queue for 3 s before it is four times slower than its peers.
+		{name: "creeps-64KiB", sectors: 128, limitMs: 4000, step: creeps},
+		{name: "write-back-slows", step: func(h *host, ns int64) { writeBack(h).costNs = costNs(ns) }},
+		{name: "write-back-hangs", limitMs: 10_000, step: func(h *host, _ int64) { writeBack(h).costNs = 60 * second }},
+		{name: "reads-slow", seconds: 16, step: func(h *host, ns int64) { reads(h).costNs = costNs(ns) }},
+		{name: "reads-hang", seconds: 6, step: func(h *host, _ int64) { reads(h).costNs = 60 * second }},
+		{name: "mirror", step: slows, cluster: func(s *shape) { s.witness, s.volumes[0].k = true, 1 }},
+		{name: "one-node", step: slows, cluster: func(s *shape) {
+			s.nodes, s.disksPerNode, s.volumes[0].perDisk = 1, 3, true
+		}},
+		{name: "two-classes", step: slows, cluster: func(s *shape) { s.disksPerNode, s.topology.classes = 2, true }},
+		{name: "whole-node", cluster: func(s *shape) { s.disksPerNode = 3 }, step: func(h *host, ns int64) {
+			h.throttle(throttle{disks: dyingDisk(ns, 2*second)})
+		}},
+	} {
+		fail := s.step
+		s.step = func(h *host, ns int64) {
+			if ns > healthyNs {
+				fail(h, ns-healthyNs)
+			}
+		}
+		s.limits = throttle{disks: dyingDisk(0, second)}
+		s.sectors = cmp.Or(s.sectors, 8)
+		s.seconds = cmp.Or(s.seconds, 40)
+		s.failing = true
+		rows = append(rows, diskRow{s, "full", 2, 1, 1})
+	}
+	return rows
 }
 
 // A diskRow is a scenario on one kind of cluster.
@@ -94,6 +145,7 @@ func diskRows() (rows []diskRow) {
 type diskOutcome struct {
 	writes         int
 	longestMs      int64 // of all writes
+	healthyMs      int64 // likewise, under a full load before the failure
 	againMs        int64 // of the writes that began after their volume had dropped the victim
 	drops          int
 	suspensions    int
@@ -108,13 +160,18 @@ func (r diskRow) shape(s *shape) {
 		s.nodes += 2
 		s.drift = append(s.drift, 1)
 	}
+	if r.cluster != nil {
+		r.cluster(s)
+	}
 }
 
 func (r diskRow) run(t *testing.T, seed uint64) (out diskOutcome) {
 	script := func(w *world) {
 		overload{limits: r.limits}.begin(w)
 		for _, h := range w.hosts {
-			h.proc.drivers[0].disk.SetHardDisk(r.hard)
+			for _, d := range h.proc.drivers {
+				d.disk.SetHardDisk(r.hard)
+			}
 		}
 		out = r.measure(w)
 		panic(failed{}) // ends the run: other tests verify the disks, which takes longer than a row
@@ -125,11 +182,14 @@ func (r diskRow) run(t *testing.T, seed uint64) (out diskOutcome) {
 }
 
 // offer starts the writes of one step. An idle cluster gets five a second. A busy one gets bursts,
-// which saturate all but the fast disks and links.
+// which saturate all but the fast disks and links. A full one always has 127 outstanding.
 func (r diskRow) offer(c *client, ns int64, outstanding int) {
 	count, everyNs := 1-outstanding, 200*ms
-	if r.load == "busy" {
+	switch r.load {
+	case "busy":
 		count, everyNs = 127-outstanding, 500*ms
+	case "full":
+		count, everyNs = 127-outstanding, diskStepNs
 	}
 	for i := 0; i < count && ns%everyNs == 0; i++ {
 		s := pick(c.rnd, c.sessions...)
@@ -141,9 +201,9 @@ func (r diskRow) offer(c *client, ns int64, outstanding int) {
 }
 
 func (r diskRow) measure(w *world) (out diskOutcome) {
-	others := w.others(w.owner())
-	victim := others[slices.IndexFunc(others, func(h *host) bool {
-		return w.newestState().Slot(0).Data.Member(h.disks[0].id) != nil
+	hosts := append(w.others(w.owner()), w.owner())
+	victim := hosts[slices.IndexFunc(hosts, func(h *host) bool {
+		return len(h.disks) > 0 && w.newestState().Slot(0).Data.Member(h.disks[0].id) != nil
 	})]
 	c, before := w.clients[0], w.stats
 	beganNs, droppedNs := map[*initiator.Op]int64{}, map[*session]int64{}
@@ -151,6 +211,12 @@ func (r diskRow) measure(w *world) (out diskOutcome) {
 	for ns := diskStepNs; ns < r.seconds*second; ns += diskStepNs {
 		if r.step != nil {
 			r.step(victim, ns)
+		}
+		if r.load == "full" && ns == healthyNs {
+			out.healthyMs = out.longestMs
+		}
+		if r.load == "full" && len(droppedNs) > 0 { // the rest only has to show that the volume has recovered
+			r.load, r.seconds = "busy", ns/second+3
 		}
 		r.offer(c, ns, outstanding)
 		w.sleep(diskStepNs)
@@ -189,7 +255,7 @@ func (r diskRow) check(t *testing.T, seed uint64) {
 	if out.healthyDropped || out.suspensions > 0 || out.writes == 0 {
 		t.Error("a healthy disk was dropped, or a volume has stopped")
 	}
-	if r.failing && (out.longestMs > 3000 || out.againMs > 500) {
+	if r.failing && (out.longestMs > out.healthyMs+cmp.Or(r.limitMs, 3000) || out.againMs > 2*out.healthyMs+500) {
 		t.Error("the failing disk has delayed writes for too long")
 	}
 }
@@ -197,8 +263,19 @@ func (r diskRow) check(t *testing.T, seed uint64) {
 // The rules are in docs/dev/overload.md.
 func TestBusyAndFailingDisks(t *testing.T) {
 	for _, r := range diskRows() {
-		if *diskTable || (r.load == "busy" && r.m == 1 && r.volumes == 1 && (r.failing || !testing.Short())) {
+		// With a hundred volumes, checkpoints of hard disks are long, and handoffs meet full links.
+		usual := r.load == "busy" && r.m == 1 && (r.volumes == 1 || r.hard || r.limits.linkBytesPerSecond > 0)
+		if *diskTable || (usual && (r.failing || !testing.Short())) {
 			t.Run(r.String(), func(t *testing.T) { r.check(t, 0) })
+		}
+	}
+}
+
+func TestFailingDisksBesideSaturatedOnes(t *testing.T) {
+	for _, r := range saturatedRows() {
+		usual := slices.Contains([]string{"slows-64KiB", "write-back-slows", "reads-slow"}, r.name)
+		if *diskTable || (usual && !testing.Short()) {
+			t.Run(r.name, func(t *testing.T) { r.check(t, 0) })
 		}
 	}
 }

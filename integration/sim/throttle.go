@@ -147,11 +147,27 @@ type diskQueue struct {
 	fifo
 	sched *scheduler
 	caps  device.Caps
+	// A device with caps may be slow for only one kind of access.
+	slowReads, slowWriteBack detour
 
 	unpaidNs []int64 // the accesses of the current call
 	cachedNs int64   // writes that the next Sync pays for
 	direct   bool    // WriteAt bypasses the cache
 	reads    []queuedRead
+}
+
+// detour is a further queue, in which each access takes costNs.
+type detour struct {
+	fifo
+	costNs int64
+}
+
+// pass returns when accesses that leave the device's queue at endNs leave this one.
+func (d *detour) pass(endNs int64, accesses int) int64 {
+	if d.costNs == 0 {
+		return endNs
+	}
+	return d.enqueue(endNs, int64(accesses)*d.costNs)
 }
 
 type queuedRead struct {
@@ -204,7 +220,8 @@ func (g *gate) StartReads(list []*device.Read, _ int) int {
 	}
 	for _, r := range list {
 		_, r.Err = g.read(r.P, r.Off)
-		q.reads = append(q.reads, queuedRead{r, q.enqueue(q.sched.nowNs, q.caps.CostNs(len(r.P)))})
+		endNs := q.enqueue(q.sched.nowNs, q.caps.CostNs(len(r.P)))
+		q.reads = append(q.reads, queuedRead{r, q.slowReads.pass(endNs, 1)})
 	}
 	return len(list)
 }
@@ -257,7 +274,11 @@ func (d *driver) runQueued(job *store.SyncJob, ended func(error)) {
 			d.after(0, func() { ended(err) })
 			return
 		}
-		d.p.after(q.pay(steps[0])-q.sched.nowNs, next)
+		endNs := q.pay(steps[0])
+		if job.Applies() {
+			endNs = q.slowWriteBack.pass(endNs, len(steps[0]))
+		}
+		d.p.after(endNs-q.sched.nowNs, next)
 		steps = steps[1:]
 	}
 	next()

@@ -1,6 +1,6 @@
-// Package health tells a busy disk from a failing one, by the journal writes that the disk's own
-// node measures. It is pure. Heartbeats carry the verdicts to the volumes' owners, which act on
-// them. docs/dev/overload.md states the rules.
+// Package health tells a busy disk from a failing one, by what the disk's own node measures. It is
+// pure. Heartbeats carry the verdicts to the volumes' owners, which act on them.
+// docs/dev/overload.md states the rules.
 //
 // Start with judge.go.
 package health
@@ -25,8 +25,14 @@ const (
 	// WaitMaxNs is the longest that load may delay an acknowledgement.
 	WaitMaxNs = 30 * second
 
-	slowFactor = 10
-	// A quicker write is never late. The limit is ten times the disk's best, within these bounds.
+	// A disk is slow at slowFactor times the service time of its peers. Under a full load, writes
+	// wait that many times as long by then. A mere change of request sizes can explain a factor of 3.
+	slowFactor = 4
+	// A hard disk's service time varies more, because it depends on the seeks of its load.
+	hardSlowFactor = 10
+	// A quicker write is never late. The limit is bestFactor times the disk's best, within these
+	// bounds.
+	bestFactor           = 10
 	lateMinNs, lateMaxNs = 20 * ms, 50 * ms
 	// serviceMaxNs corresponds to 1 MB/s. A common pause would otherwise excuse any large write.
 	serviceMaxNs = 32 * ms
@@ -67,6 +73,7 @@ type Judge struct {
 	AverageNs, BestNs, PeersNs int64
 
 	nowNs, wokeNs, probedNs int64
+	hardDisk                bool
 
 	last                  Writes // the newest that have ended
 	lastNs                int64
@@ -84,6 +91,7 @@ type Judge struct {
 func (j *Judge) Step(nowNs int64, s Sample, peers raid.DiskSpeed) (probe bool) {
 	elapsedNs := nowNs - j.nowNs
 	j.nowNs = nowNs
+	j.hardDisk = s.HardDisk
 	if elapsedNs > pauseNs {
 		j.wokeNs = nowNs
 		return false
@@ -132,8 +140,12 @@ func (j *Judge) measure(s *Sample) {
 // it reaches its cap, so the comparison with less busy peers is not enough.
 func (j *Judge) late(w *Writes, peers raid.DiskSpeed) bool {
 	compared := peers.WriteNs > 0 || j.Probation
-	noticeable := w.meanNs() >= min(max(slowFactor*j.BestNs, lateMinNs), lateMaxNs)
-	outlier := w.serviceNs() > slowFactor*peers.ServiceNs && w.meanNs() > SlackFactor*peers.WriteNs
+	noticeable := w.meanNs() >= min(max(bestFactor*j.BestNs, lateMinNs), lateMaxNs)
+	factor := int64(slowFactor)
+	if j.hardDisk {
+		factor = hardSlowFactor
+	}
+	outlier := w.serviceNs() > factor*peers.ServiceNs && w.meanNs() > SlackFactor*peers.WriteNs
 	throttled := w.Ns <= w.throttledNs() && !rule.Off("DISK_AT_CAP")
 	return compared && noticeable && outlier && !throttled
 }
@@ -154,7 +166,8 @@ func (j *Judge) decide(s *Sample, peers raid.DiskSpeed, elapsedNs int64) {
 		limitNs *= HardDiskFactor
 	}
 	stuck := j.late(&s.InFlight, peers)
-	if stuck || j.late(&j.last, peers) {
+	backlogged := (j.late(&s.Backlog[0], peers) || j.late(&s.Backlog[1], peers)) && !rule.Off("DISK_BACKLOG")
+	if stuck || backlogged || j.late(&j.last, peers) {
 		j.lateNs = min(j.lateNs+elapsedNs, 2*limitNs)
 	} else {
 		j.lateNs = max(j.lateNs-elapsedNs, 0)

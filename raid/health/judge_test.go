@@ -37,6 +37,8 @@ func (r *rig) run(totalNs, writeNs int64, w Work, peers raid.DiskSpeed) (worst r
 
 func TestVerdicts(t *testing.T) {
 	large, capped := Work{Requests: 1, Bytes: 8 << 20}, raid.DiskSpeed{WriteNs: 10 * ms, ServiceNs: 10 * ms}
+	saturated := raid.DiskSpeed{WriteNs: 20 * ms, ServiceNs: 10 * ms}
+	stalled := raid.DiskSpeed{WriteNs: 300 * ms, ServiceNs: serviceMaxNs}
 	for name, c := range map[string]struct {
 		firstMs, thenMs int64
 		work            Work
@@ -51,6 +53,9 @@ func TestVerdicts(t *testing.T) {
 		"at 80 IOPS":            {1, 400, Work{Requests: 32}, fastPeers, false, raid.DiskWorking},
 		"at 10 MB/s":            {1, 830, large, fastPeers, false, raid.DiskWorking},
 		"busier than its peers": {1, 7000, large, capped, false, raid.DiskWorking},
+		"a third of their rate": {1, 120, Work{Requests: 4}, saturated, false, raid.DiskWorking},
+		"a fifth of their rate": {1, 200, Work{Requests: 4}, saturated, false, raid.DiskSlow},
+		"all stall":             {1, 900, small, stalled, false, raid.DiskWorking},
 		"all are slow":          {1, 5000, small, raid.DiskSpeed{WriteNs: 2 * second}, false, raid.DiskWorking},
 		"hangs":                 {1, 1100, small, fastPeers, false, raid.DiskHung},
 		"hangs after slowness":  {600, 2000, large, fastPeers, false, raid.DiskHung},
@@ -62,6 +67,30 @@ func TestVerdicts(t *testing.T) {
 		got := r.run(3*second, c.thenMs*ms, c.work, c.peers)
 		if got != c.want || (r.GraceNs >= c.thenMs*ms) != (got == raid.DiskWorking && !c.hard) {
 			t.Errorf("%s: verdict %d, want %d; grace %d ms", name, got, c.want, r.GraceNs/ms)
+		}
+	}
+}
+
+func TestAHardDiskMayBeSlowerThanAnSSD(t *testing.T) {
+	peers := raid.DiskSpeed{WriteNs: 8 * ms, ServiceNs: 8 * ms}
+	for writeMs, want := range map[int64]raid.DiskVerdict{75: raid.DiskWorking, 85: raid.DiskSlow} {
+		r := rig{hard: true}
+		if got := r.run(6*second, writeMs*ms, small, peers); got != want {
+			t.Errorf("%d ms for a write: verdict %d, want %d", writeMs, got, want)
+		}
+	}
+}
+
+func TestAFastJournalDoesNotExcuseASlowQueue(t *testing.T) {
+	for requests, want := range map[int64]raid.DiskVerdict{80: raid.DiskWorking, 70: raid.DiskSlow} {
+		var j Judge
+		s := Sample{Ended: Writes{Work: small, Count: 1, Ns: ms}}
+		s.Backlog[0] = Writes{Work: Work{Requests: requests}, Count: 1, Ns: second}
+		for ns := int64(0); ns < 1100*ms; ns += 50 * ms {
+			j.Step(ns, s, fastPeers)
+		}
+		if j.Verdict != want {
+			t.Errorf("%d requests a second: verdict %d, want %d", requests, j.Verdict, want)
 		}
 	}
 }

@@ -31,15 +31,19 @@ func (w *Writes) serviceNs() int64 { return w.Ns / w.units() }
 type Sample struct {
 	Ended    Writes
 	InFlight Writes // at most one
+	// Backlog has all the work of a backlogged device, in the previous and in the current period.
+	// Each counts as one long write.
+	Backlog  [2]Writes
 	HardDisk bool
 	// Blocked says that the disk has executed no request, because other I/O waits for the device.
 	Blocked bool
 }
 
-// Meter measures a disk's journal writes, of which one is in flight at a time.
+// Meter measures a disk's journal writes, of which one is in flight at a time, and its backlog.
 type Meter struct {
 	sample  Sample
 	beganNs int64
+	backlog backlogMeter
 }
 
 // Begin notes that a write begins.
@@ -59,12 +63,17 @@ func (m *Meter) End(nowNs int64) {
 	s.Ended.Count++
 	s.Ended.Ns += nowNs - m.beganNs
 	s.InFlight = Writes{}
+	m.backlog.busy(m.beganNs, nowNs)
 }
 
 // Take returns the sample, and begins the next one.
 func (m *Meter) Take(nowNs int64) Sample {
 	s := m.sample
 	s.InFlight.Ns = s.InFlight.Count * max(nowNs-m.beganNs, 0)
+	if m.backlog.current.Count > 0 {
+		s.Backlog[1] = m.backlog.current
+	}
+	s.Backlog[0] = m.backlog.previous
 	m.sample.Ended = Writes{}
 	return s
 }

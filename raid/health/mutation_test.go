@@ -10,6 +10,7 @@ import (
 
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"DISK_AT_CAP": "TestVerdicts",
+		"DISK_AT_CAP":  "TestVerdicts",
+		"DISK_BACKLOG": "TestAFastJournalDoesNotExcuseASlowQueue",
 	})
 }

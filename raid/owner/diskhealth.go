@@ -147,7 +147,7 @@ func (o *Owner) watchMembers() {
 		othersAsSlow := func() bool { return overdue <= o.disks.slackNs(x, &o.clock) }
 		excused := func() bool { return o.withinGrace(x) || othersAsSlow() || x.advances(&o.clock, o.cfg.HangNs) }
 		switch {
-		case o.delaysWrites(x) && (x.away.drop == dropSlow || !othersAsSlow()):
+		case o.delaysWrites(x):
 			o.dropSlowDisk(x, "it is much slower than other disks, and delays writes")
 		case o.avoids(x):
 			o.dropDisk(x, dropAvoided, "it is much slower than other disks")

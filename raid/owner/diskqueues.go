@@ -86,6 +86,16 @@ func (q *diskQueue) movedNs(sentNs int64) int64 {
 	return sentNs
 }
 
+// delayed reports whether a request that was answered after sinceNs had to wait for at least ns.
+func (q *diskQueue) delayed(ns, sinceNs int64) bool {
+	for _, r := range slices.Backward(q.late) {
+		if r.answeredNs < sinceNs || r.answeredNs-r.sentNs >= ns {
+			return r.answeredNs >= sinceNs
+		}
+	}
+	return false
+}
+
 // busy reports whether requests have recently had to wait for the disk.
 func (q *diskQueue) busy(nowNs int64) bool {
 	return len(q.late) > 0 && nowNs-q.late[len(q.late)-1].answeredNs < second
@@ -153,6 +163,16 @@ func (o *Owner) othersHaveCapacity(x *disk) bool {
 		return y != x && (!o.reads.answers(y) || (y.drive.queue.busy(o.now) && !rule.Off("READ_OTHERS_BUSY")))
 	}
 	return o.v.Layout.M > 0 && !slices.ContainsFunc(o.disks, occupied)
+}
+
+// delaysRead reports whether a Read should leave its queue even if that moves. Small writes depend
+// on Reads, so a disk that fails only on those would otherwise delay writes without limit.
+func (o *Owner) delaysRead(out *readOut) bool {
+	excessNs := o.now - out.sentNs - slowWaitNs*out.x.drive.patience()
+	asSlow := func(y *disk) bool { // equal disks' queues may differ by a factor of two
+		return y != out.x && y.drive.queue.delayed(excessNs/2, out.sentNs)
+	}
+	return excessNs > 0 && !slices.ContainsFunc(o.disks, asSlow) && !rule.Off("SLOW_READS")
 }
 
 // advances reports whether the disk's oldest unanswered write waits in a queue that moves.

@@ -12,7 +12,7 @@ func init() {
 		story{"READ_OTHERS_BUSY", queuedReadsAreNotRepeated}, story{"READ_OVERTAKEN", aStuckReadGoesElsewhere},
 		story{"READ_FROM_MEMORY", aStuckReadGoesElsewhere}, story{"QUEUE_MOVES", aDiskWithAMovingQueueStays},
 		story{"PACED_HANG", aPacedDiskHangsWhileItOwesCredit}, story{"WRITE_PEAK", unevenlySlowDisksStay},
-		story{"PEER_HOSTS", jobsYieldToTheHostsOfPeers})
+		story{"SLOW_READS", readsLeaveTheOnlyLongQueue}, story{"PEER_HOSTS", jobsYieldToTheHostsOfPeers})
 }
 
 // queued lets some disks send one reply each serviceNs, in order.
@@ -64,6 +64,26 @@ func queuedReadsAreNotRepeated(t testing.TB) {
 	answered := w.startRead(500)
 	if tr.pass(450 * ms); !answered() {
 		t.Fatal("a disk that hangs just after the congestion is waited for too long")
+	}
+	tr.heal()
+}
+
+// One disk answers steadily, but needs six seconds for its queue.
+func readsLeaveTheOnlyLongQueue(t testing.TB) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	tr.pass(second)
+	w.mute = w.queued(200*ms, diskA)
+	var all []func() bool
+	for i := range 90 {
+		all = append(all, w.startRead(i%2*2*BlocksPerRegion+i/2*7))
+		tr.pass(ms)
+	}
+	tr.pass(2 * second)
+	for i, answered := range all {
+		if !answered() {
+			t.Fatalf("read %d still waits, although the other disks are idle", i)
+		}
 	}
 	tr.heal()
 }

@@ -93,7 +93,7 @@ func (o *Owner) overdueReads() {
 			continue
 		case wait < o.cfg.ReadTimeoutNs*out.x.drive.readPatience(), wait < out.slackNs(o.v.Layout.M):
 			continue
-		case o.advances(out):
+		case o.advances(out) && !o.delaysRead(out):
 			queued = true
 			if out.x.readFailed <= o.now && o.othersHaveCapacity(out.x) {
 				out.x.readFailed = o.now + second

@@ -34,7 +34,8 @@ func (o *Owner) withinGrace(x *disk) bool {
 	graceNs := h.GraceNs
 	prompt := h.Disk == x.id && h.Verdict == raid.DiskWorking && h.WriteNs <= max(o.cfg.HangNs/2, graceNs)
 	inTransit := (len(x.chain.sent) > 0 || x.list.sentNo > x.list.storedNo) && overdueNs <= o.now-x.link.askedNs
-	if prompt && inTransit && !rule.Off("GRACE_LINK") {
+	starting := x.link.up && !x.link.started && len(x.chain.sent) == 0 // its Start is repeated every second
+	if prompt && (inTransit || starting) && !rule.Off("GRACE_LINK") {
 		graceNs += o.cfg.Scheduler.cluster.linkDelayNs(o.now)
 	}
 	return overdueNs <= min(graceNs, slackMaxNs) && !rule.Off("GRACE")
@@ -59,14 +60,18 @@ func (o *Owner) workingDisks(x *disk) raid.DiskSet {
 	})
 }
 
-// delaysWrites reports whether x is failing, and writes have waited long enough for it. A disk that
-// was recently dropped for that gets no time.
+// delaysWrites reports whether x is failing, and writes have waited long enough for it, beyond the
+// latency of the other disks. A disk that was recently dropped for that gets no time.
 func (o *Owner) delaysWrites(x *disk) bool {
 	if x.health(o.now).Verdict == raid.DiskWorking || rule.Off("SLOW_DELAYS") {
 		return false
 	}
 	again := x.away.tooSlow && !x.away.steady(o.now)
-	waited := o.queue.writeWaitNs(&o.clock) > slowWaitNs*x.drive.patience()
+	limitNs := slowWaitNs * x.drive.patience()
+	if x.away.drop != dropSlow { // once the drop has begun, a rising latency does not revoke it
+		limitNs += o.disks.slackNs(x, &o.clock) / slackFactor
+	}
+	waited := o.queue.writeWaitNs(&o.clock) > limitNs
 	return (again || waited) && o.v.EveryExtentKeeps(o.workingDisks(x))
 }
 
