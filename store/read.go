@@ -239,6 +239,9 @@ func (a *reader) inPlace(r *raid.ReqRead, chunk uint64, at uint32, n int) (place
 	}
 	a.lent = Lend(n * raid.BlockBytes)
 	place = a.lent.Bytes
+	if !a.left.hurried {
+		a.pages.vols.load.count(1, int64(len(place)))
+	}
 	switch {
 	case a.left.hurried:
 		if !device.ReadCached(a.dev, place, off) {

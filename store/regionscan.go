@@ -148,6 +148,7 @@ func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) 
 					count--
 				}
 				b = c.super.pagesFrom(c.dev, chunk, count)
+				c.vols.load.count(1, int64(len(b)))
 			}
 			var q *page
 			if b != nil {

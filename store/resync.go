@@ -171,6 +171,7 @@ func (d *Disk) fillInPlace(v *volume, e *entry) error {
 	puts := d.applier.fillPuts(nil, v, e)
 	sortPuts(puts)
 	err := writePuts(d.dev, puts, &writeScratch{hardDisk: d.vols.hardDisk})
+	d.vols.load.count(1, int64(len(puts))*raid.BlockBytes)
 	d.vols.budget.wrote = true
 	if err == nil {
 		d.reads.pass(puts)

@@ -100,7 +100,7 @@ func (r *record) dataBytes() int64 { return int64(len(r.Blocks)) * raid.BlockByt
 
 // Load says how busy a disk is. The first five fields are counters.
 type Load struct {
-	Requests   uint64 // asynchronous reads, journal groups, runs of blocks written in place, checksum pages
+	Requests   uint64 // reads, journal groups, runs of blocks written in place, checksum pages
 	Bytes      uint64 // of these requests
 	Reads      uint64 // Reads that had to wait for the device
 	ReadWaitNs uint64 // their total time in the disk's queue and in the device

@@ -137,11 +137,11 @@ func (r *Repository) put(ctx context.Context, name string, data *pagedBuffer, lo
 	if r.readOnly {
 		return errReadOnly
 	}
-	pace := func(n int) error {
+	throttle := func(n int) error {
 		r.beat()
 		return r.limiter.WaitN(ctx, n)
 	}
-	return Retry(ctx, func() error { return r.store.put(ctx, name, &payload{data.reader(), data, pace}, lockUntil) })
+	return Retry(ctx, func() error { return r.store.put(ctx, name, &payload{data.reader(), data, throttle}, lockUntil) })
 }
 
 // list may report an object more than once.
@@ -168,8 +168,8 @@ const burstBytes = 256 << 10
 // payload is an object that is read at the repository's rate limit.
 type payload struct {
 	io.ReadSeeker
-	data *pagedBuffer
-	pace func(bytes int) error
+	data     *pagedBuffer
+	throttle func(bytes int) error
 }
 
 func (p *payload) Read(into []byte) (int, error) {
@@ -177,5 +177,5 @@ func (p *payload) Read(into []byte) (int, error) {
 	if err != nil {
 		return n, err
 	}
-	return n, p.pace(n)
+	return n, p.throttle(n)
 }

@@ -115,7 +115,7 @@ func (l *Links) Saturated() (peers []raid.NodeID, bytesPerSecond uint64) {
 }
 
 func (l *Links) bad() (out []wire.LinkReport) {
-	sums, paces := map[raid.NodeID]tcpCounts{}, map[raid.NodeID]uint64{}
+	sums, rates := map[raid.NodeID]tcpCounts{}, map[raid.NodeID]uint64{}
 	for id, p := range l.rows {
 		var all tcpCounts
 		for _, s := range p.spans {
@@ -123,7 +123,7 @@ func (l *Links) bad() (out []wire.LinkReport) {
 		}
 		sums[id] = all
 		if all.bytes >= slowBytes {
-			paces[id] = all.bytes / max(all.busyUs, 1) // bytes a µs are MB a second
+			rates[id] = all.bytes / max(all.busyUs, 1) // bytes a µs are MB a second
 		}
 	}
 	for id, p := range l.rows {
@@ -138,13 +138,13 @@ func (l *Links) bad() (out []wire.LinkReport) {
 			r.Lost = uint8(min(percent, 100))
 		}
 		var others []uint64
-		for other, pace := range paces {
+		for other, rate := range rates {
 			if other != id {
-				others = append(others, pace)
+				others = append(others, rate)
 			}
 		}
-		if slices.Sort(others); len(others) > 0 && all.bytes >= slowBytes && all.full >= slowSpans && max(paces[id], 1)*slowTimes <= others[len(others)/2] {
-			r.MBs, r.Others = uint32(max(paces[id], 1)), uint32(others[len(others)/2]) //nolint:gosec // no network carries as much
+		if slices.Sort(others); len(others) > 0 && all.bytes >= slowBytes && all.full >= slowSpans && max(rates[id], 1)*slowTimes <= others[len(others)/2] {
+			r.MBs, r.Others = uint32(max(rates[id], 1)), uint32(others[len(others)/2]) //nolint:gosec // no network carries as much
 		}
 		if r.Lost > 0 || r.MBs > 0 {
 			out = append(out, r)

@@ -276,7 +276,7 @@ func TestThePacerSharesItsLimit(t *testing.T) {
 	var limiter rate.Limiter
 	began := time.Now()
 	for range 4 {
-		check(t, pace(t.Context(), &limiter, 100_000, 1e6))
+		check(t, throttle(t.Context(), &limiter, 100_000, 1e6))
 	}
 	if took := time.Since(began); took < 300*time.Millisecond {
 		t.Errorf("400 kB at 1 MB/s took %v", took)

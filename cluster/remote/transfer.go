@@ -74,9 +74,9 @@ func (j *job) rate() float64 {
 	return j.bytesPerSecond
 }
 
-// pace waits until a limiter, which all transfers in one direction share, lets some bytes pass. A
+// throttle waits until a limiter, which all transfers in one direction share, lets some bytes pass. A
 // burst of a tenth of a second makes up for delays elsewhere.
-func pace(ctx context.Context, limiter *rate.Limiter, bytes int, bytesPerSecond uint64) (err error) {
+func throttle(ctx context.Context, limiter *rate.Limiter, bytes int, bytesPerSecond uint64) (err error) {
 	const piece = 64 << 10 // the limiter refuses more than a burst
 	if bytesPerSecond == 0 {
 		return nil
@@ -89,7 +89,7 @@ func pace(ctx context.Context, limiter *rate.Limiter, bytes int, bytesPerSecond 
 	return err
 }
 
-// gate paces a transfer, and ends it as soon as the peer is removed or the link is stopped.
+// gate throttles a transfer, and ends it as soon as the peer is removed or the link is stopped.
 // farLimit is the other side's bandwidth limit.
 func (p *session) gate(ctx context.Context, id membership.UUID, j *job, limiter *rate.Limiter,
 	farLimit uint64) transport.Gate {
@@ -99,7 +99,7 @@ func (p *session) gate(ctx context.Context, id membership.UUID, j *job, limiter 
 		farLimit = min(max(farLimit, slowestMBps*1e6), fastestMBps*1e6)
 	}
 	return func(bytes int) error {
-		if err := pace(ctx, limiter, bytes, limit); err != nil {
+		if err := throttle(ctx, limiter, bytes, limit); err != nil {
 			return err
 		}
 		if j.wireBytes.Add(uint64(bytes)); time.Since(checked) < checkEvery {
@@ -243,12 +243,12 @@ func (p *session) pull(ctx context.Context, row *membership.Link, j *job) error 
 		return err
 	}
 	limit := h.Size + h.Size/16 + 1<<20 // every sector could be a record of its own
-	paced := p.gate(ctx, row.ID, j, &p.in, 0)
+	throttled := p.gate(ctx, row.ID, j, &p.in, 0)
 	gate := func(bytes int) error {
 		if now := p.recent.Load().Replication.Peer(p.id); now.BytesPerSecond != q.BytesPerSecond {
 			return errNewLimit
 		}
-		return paced(bytes)
+		return throttled(bytes)
 	}
 	err = conn.ReceiveStream(gate, limit, func(stream io.Reader) error {
 		// Cancelling closes the connection, and what has arrived is then still noted for a resume.

@@ -10,7 +10,7 @@ import (
 )
 
 // Sweep moves blocks in the background. A pass visits all mapped addresses in ascending order, in
-// small steps. The caller starts one step at a time, and paces them. A step's result has More
+// small steps. The caller starts one step at a time, and throttles them. A step's result has More
 // unless the step has ended a pass. After an error, the caller tries again later.
 type Sweep struct {
 	m       *Map

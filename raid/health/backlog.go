@@ -19,7 +19,8 @@ type Load struct {
 // backlogMeter divides the time in which a backlogged device is busy into periods.
 type backlogMeter struct {
 	previous, current Writes
-	before            Work // Load.Done when the current period began
+	before            Work  // Load.Done when the current period began
+	idleNs            int64 // since then: a device that is mostly idle delays nobody
 	lookedNs          int64
 }
 
@@ -34,17 +35,18 @@ func (m *backlogMeter) busy(sinceNs, nowNs int64) {
 // Observe takes the device's state, whenever that may have changed.
 func (m *Meter) Observe(nowNs int64, l Load) {
 	b := &m.backlog
-	if !l.Backlogged {
+	if l.Reading || l.WritingBack || m.sample.InFlight.Count > 0 {
+		b.busy(0, nowNs)
+	}
+	b.idleNs += nowNs - b.lookedNs
+	b.lookedNs = nowNs
+	if !l.Backlogged || b.idleNs > periodNs {
 		*b = backlogMeter{before: b.before, lookedNs: nowNs}
 		if !l.WritingBack {
 			b.before = l.Done
 		}
 		return
 	}
-	if l.Reading || l.WritingBack || m.sample.InFlight.Count > 0 {
-		b.busy(0, nowNs)
-	}
-	b.lookedNs = nowNs
 	b.current.Count = 1
 	b.current.Work = l.InFlight
 	b.current.Add(l.Done.Requests-b.before.Requests, l.Done.Bytes-b.before.Bytes)

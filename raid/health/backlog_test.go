@@ -36,7 +36,8 @@ func TestAPeriodCountsOnlyBusyTime(t *testing.T) {
 	var m Meter
 	nowNs := second
 	idle, reading := Load{Backlogged: true}, Load{Backlogged: true, Reading: true}
-	observe(&m, &nowNs, second, idle)
+	observe(&m, &nowNs, second, Load{})
+	observe(&m, &nowNs, 300*ms, idle)
 	m.Begin(nowNs+20*ms, small, false)
 	m.End(nowNs + 50*ms)
 	observe(&m, &nowNs, 100*ms, idle)
@@ -45,5 +46,10 @@ func TestAPeriodCountsOnlyBusyTime(t *testing.T) {
 	observe(&m, &nowNs, 100*ms, reading)
 	if got := m.Take(nowNs).Backlog[1]; got.Ns != 230*ms {
 		t.Errorf("%+v", got)
+	}
+	observe(&m, &nowNs, 300*ms, reading)
+	observe(&m, &nowNs, 600*ms, idle)
+	if got := m.Take(nowNs).Backlog; got != [2]Writes{} {
+		t.Errorf("an idle disk is still judged by %+v", got)
 	}
 }

@@ -172,7 +172,8 @@ func (o *Owner) delaysRead(out *readOut) bool {
 	asSlow := func(y *disk) bool { // equal disks' queues may differ by a factor of two
 		return y != out.x && y.drive.queue.delayed(excessNs/2, out.sentNs)
 	}
-	return excessNs > 0 && !slices.ContainsFunc(o.disks, asSlow) && !rule.Off("SLOW_READS")
+	return excessNs > 0 && !slices.ContainsFunc(o.disks, asSlow) && o.reads.otherSources(out) &&
+		!rule.Off("SLOW_READS")
 }
 
 // advances reports whether the disk's oldest unanswered write waits in a queue that moves.

@@ -543,7 +543,8 @@ func (o *Owner) fencingStep() {
 	o.fence.hardDisks = o.cfg.Scheduler.Classes.hardDisks
 	o.fence.slackNs = o.disks.fenceSlackNs(&o.fence)
 	wasBehind := o.fence.behind
-	c, releaseWhy := o.fence.decide(o.v, o.now, max(o.cfg.FenceWaitNs, o.fence.slackNs), nodeDead)
+	waitNs := max(o.cfg.FenceWaitNs, o.fence.slackNs, o.fenceGraceNs())
+	c, releaseWhy := o.fence.decide(o.v, o.now, waitNs, nodeDead)
 	o.suspendedFor = o.fence.why
 	if len(o.fence.behind.Minus(wasBehind)) > 0 {
 		o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,

@@ -27,18 +27,39 @@ func (x *disk) health(nowNs int64) raid.DiskHealth {
 	return raid.DiskHealth{}
 }
 
-// withinGrace reports whether load explains why x is overdue. If its node reports no unexplained
-// delay, the request or its reply is queued in a link, unless the connection has broken meanwhile.
-func (o *Owner) withinGrace(x *disk) bool {
-	h, overdueNs := x.health(o.now), x.overdueNs(&o.clock)
+// graceNs returns how long load may delay an answer of x. If its node reports no unexplained delay,
+// a request that is in transit, or its reply, is queued in a link.
+func (o *Owner) graceNs(x *disk, inTransit bool) int64 {
+	if rule.Off("GRACE") {
+		return 0
+	}
+	h := x.health(o.now)
 	graceNs := h.GraceNs
 	prompt := h.Disk == x.id && h.Verdict == raid.DiskWorking && h.WriteNs <= max(o.cfg.HangNs/2, graceNs)
-	inTransit := (len(x.chain.sent) > 0 || x.list.sentNo > x.list.storedNo) && overdueNs <= o.now-x.link.askedNs
-	starting := x.link.up && !x.link.started && len(x.chain.sent) == 0 // its Start is repeated every second
-	if prompt && (inTransit || starting) && !rule.Off("GRACE_LINK") {
+	if prompt && inTransit && !rule.Off("GRACE_LINK") {
 		graceNs += o.cfg.Scheduler.cluster.linkDelayNs(o.now)
 	}
-	return overdueNs <= min(graceNs, slackMaxNs) && !rule.Off("GRACE")
+	return min(graceNs, slackMaxNs)
+}
+
+// withinGrace reports whether load explains why x is overdue. Nothing is in transit that was sent
+// before the connection last broke.
+func (o *Owner) withinGrace(x *disk) bool {
+	overdueNs := x.overdueNs(&o.clock)
+	inTransit := (len(x.chain.sent) > 0 || x.list.sentNo > x.list.storedNo) && overdueNs <= o.now-x.link.askedNs
+	// A Start is repeated every second, which renews askedNs.
+	starting := x.link.up && !x.link.started && len(x.chain.sent) == 0 && overdueNs <= o.now-x.link.downNs
+	return overdueNs <= o.graceNs(x, inTransit || starting)
+}
+
+// fenceGraceNs returns how long load may delay the reports that a takeover still lacks.
+func (o *Owner) fenceGraceNs() (ns int64) {
+	for _, x := range o.disks {
+		if x.inSync && x.link.up && o.fence.of(x.id) == nil && !rule.Off("GRACE_FENCE") {
+			ns = max(ns, o.graceNs(x, x.link.downNs <= o.fence.startNs))
+		}
+	}
+	return ns
 }
 
 // writeWaitNs returns how long the oldest uncommitted write has waited.

@@ -10,7 +10,8 @@ import (
 func init() {
 	stories = append(stories, story{"GRACE", aDiskGetsTheTimeThatLoadExplains},
 		story{"GRACE_LINK", aDiskGetsTheTimeThatLoadExplains}, story{"SLOW_DELAYS", aSlowDiskStaysOutUntilItIsFast},
-		story{"PROBATION", aSlowDiskStaysOutUntilItIsFast}, story{"SLOW_AVOIDED", eachVolumeDecidesByItsRedundancy})
+		story{"PROBATION", aSlowDiskStaysOutUntilItIsFast}, story{"SLOW_AVOIDED", eachVolumeDecidesByItsRedundancy},
+		story{"GRACE_FENCE", aTakeoverWaitsForASaturatedDisk})
 }
 
 func judgedTrace(t testing.TB, m int) (*trace, *tracedOwner) {
@@ -59,6 +60,24 @@ func aDiskGetsTheTimeThatLoadExplains(t testing.TB) {
 			if ns, wantNs := w.waits(0, 2), min(delayNs, c.wantNs); ns < wantNs-100*ms || ns > wantNs+100*ms {
 				t.Fatalf("%s: a write has waited for %d ms", name, ns/ms)
 			}
+		}
+	}
+}
+
+func aTakeoverWaitsForASaturatedDisk(t testing.TB) {
+	for graceNs, stays := range map[int64]bool{4 * second: false, 6 * second: true} {
+		tr, w := judgedTrace(t, 1)
+		w.kill()
+		w = tr.takeover()
+		untilNs := tr.now + 5*second
+		w.mute = func(r *DiskReply) bool { return r.Disk == diskC && tr.now < untilNs }
+		tr.hear(verdictOnC(DiskHealth{GraceNs: graceNs}), 4500*ms)
+		if w.o.Admitting() == stays {
+			t.Fatalf("with a grace of %d ms, the takeover waits: %t", graceNs/ms, !stays)
+		}
+		if stays {
+			tr.hear(verdictOnC(DiskHealth{GraceNs: graceNs}), second)
+			w.mustKeepAllDisks()
 		}
 	}
 }

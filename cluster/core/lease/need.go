@@ -27,7 +27,7 @@ type need struct {
 }
 
 // waited notes that the lease was not renewed for a time. If the whole promise would not have been
-// enough, that was a fault, not the usual pace.
+// enough, that was a fault, not the usual delay.
 func (n *need) waited(nowNs, ns int64) {
 	n.age(nowNs)
 	if n.counts(nowNs) && ns <= n.mostNs {

@@ -24,7 +24,7 @@ const (
 	reachEveryNs  = 300 * ms // between two rounds while no probe is lost
 	reachHurryNs  = 40 * ms  // and after a loss
 	reachMisses   = 5        // probes in a row that must be lost to count
-	reachHurryMax = 30       // a lost probe is repeated quickly this many times, then at the usual pace
+	reachHurryMax = 30       // a lost probe is repeated quickly this many times, then at the usual rate
 	reachPeersMax = 3        // nodes that each node tests, unless they share a machine
 	reachMACsMax  = 32       // serving MACs of a port that a round tests; if there are more, they take turns
 	reachGoneNs   = 3 * second

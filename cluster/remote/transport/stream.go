@@ -25,7 +25,7 @@ const (
 	blockedMax = 2 * time.Minute
 )
 
-// A Gate is called with the size of each chunk before that is sent or used. It paces the stream by
+// A Gate is called with the size of each chunk before that is sent or used. It throttles the stream by
 // blocking, and ends it by returning an error.
 type Gate func(bytes int) error
 

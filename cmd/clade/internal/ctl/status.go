@@ -133,7 +133,7 @@ func (r resyncRates) print(w io.Writer, s *report.LocalStatus) {
 	}
 }
 
-// printFilling shows how far the disks have come that lack data. The node has measured their pace.
+// printFilling shows how far the disks have come that lack data. The node has measured their rate.
 func printFilling(w io.Writer, s *report.LocalStatus) {
 	for i, f := range s.Filling {
 		left := ""
