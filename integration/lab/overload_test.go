@@ -135,12 +135,12 @@ func TestADyingDiskIsDroppedUnderOverload(t *testing.T) {
 				}
 			})
 			failing := runBench(t, l, load+" --seconds 28")
-			lines := slices.DeleteFunc(disruptions(t, l), func(line string) bool { return slices.Contains(before, line) })
+			earlier := func(line string) bool { return slices.Contains(before, line) }
+			lines := slices.DeleteFunc(disruptions(t, l), earlier)
 			t.Logf("the longest write took %.1f s with healthy disks, and %.1f s with a dying one: %q",
 				healthy.Latency.MaxUs/1e6, failing.Latency.MaxUs/1e6, lines)
-			other := func(line string) bool { return !strings.Contains(line, " disk=3 ") }
-			if len(lines) == 0 || slices.ContainsFunc(lines, other) {
-				t.Error("the volume should have dropped disk 3, and no other")
+			if len(lines) != 1 || !strings.Contains(lines[0], " disk=3 ") {
+				t.Error("the volume should have dropped disk 3 once, and no other")
 			}
 		})
 	}

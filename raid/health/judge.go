@@ -26,7 +26,7 @@ const (
 	WaitMaxNs = 30 * second
 
 	// A disk is slow at slowFactor times the service time of its peers. Under a full load, writes
-	// wait that many times as long by then. A mere change of request sizes can explain a factor of 3.
+	// wait that many times as long by then. Other request sizes can explain a factor of three.
 	slowFactor = 4
 	// A hard disk's service time varies more, because it depends on the seeks of its load.
 	hardSlowFactor = 10
@@ -77,6 +77,7 @@ type Judge struct {
 
 	last                  Writes // the newest that have ended
 	lastNs                int64
+	recent                Writes // a moving sum: a single small write says little
 	write, service, grace Peak
 
 	blockedNs   int64
@@ -119,6 +120,7 @@ func (j *Judge) measure(s *Sample) {
 	if s.Ended.Count > 0 {
 		j.last = s.Ended
 		j.lastNs = j.nowNs
+		j.recent.blend(&s.Ended)
 		ns := max(j.last.meanNs(), 1)
 		j.BestNs = min(cmp.Or(j.BestNs, ns), ns)
 		j.AverageNs = (3*cmp.Or(j.AverageNs, ns) + ns) / 4
@@ -132,7 +134,7 @@ func (j *Judge) measure(s *Sample) {
 	j.DiskSpeed = raid.DiskSpeed{}
 	if j.nowNs-j.lastNs < speedLifeNs || s.InFlight.Count > 0 || s.Blocked {
 		j.WriteNs = max(j.last.meanNs(), j.write.At(j.nowNs), j.blockedNs)
-		j.ServiceNs = max(min(j.last.serviceNs(), serviceMaxNs), j.service.At(j.nowNs))
+		j.ServiceNs = max(min(j.recent.serviceNs(), serviceMaxNs), j.service.At(j.nowNs))
 	}
 }
 
@@ -145,7 +147,9 @@ func (j *Judge) late(w *Writes, peers raid.DiskSpeed) bool {
 	if j.hardDisk {
 		factor = hardSlowFactor
 	}
-	outlier := w.serviceNs() > factor*peers.ServiceNs && w.meanNs() > SlackFactor*peers.WriteNs
+	// Peers may stall too. But their long writes do not excuse a disk that only gets probes.
+	unusual := w.meanNs() > SlackFactor*peers.WriteNs || (j.Probation && peers.ServiceNs < serviceMaxNs)
+	outlier := w.serviceNs() > factor*peers.ServiceNs && unusual
 	throttled := w.Ns <= w.throttledNs() && !rule.Off("DISK_AT_CAP")
 	return compared && noticeable && outlier && !throttled
 }

@@ -109,6 +109,29 @@ func TestProbationGrowsWithEachFailure(t *testing.T) {
 	}
 }
 
+func TestSaturatedPeersDoNotEndAProbation(t *testing.T) {
+	var r rig
+	r.run(3*second, 100*ms, small, fastPeers)
+	r.run(8*second, 100*ms, small, raid.DiskSpeed{WriteNs: 200 * ms, ServiceNs: 3 * ms})
+	if r.Verdict != raid.DiskSlow {
+		t.Errorf("beside saturated peers: %+v", r.DiskHealth)
+	}
+	r.run(8*second, 200*ms, small, raid.DiskSpeed{WriteNs: 200 * ms, ServiceNs: serviceMaxNs})
+	if r.Probation {
+		t.Errorf("beside equally slow peers: %+v", r.DiskHealth)
+	}
+}
+
+func TestOneSmallWriteHardlyChangesTheServiceTime(t *testing.T) {
+	var r rig
+	r.run(second, 50*ms, Work{Requests: 50}, fastPeers)
+	r.run(50*ms, 50*ms, small, fastPeers)
+	r.Step(r.clockNs, r.meter.Take(r.clockNs), fastPeers)
+	if r.ServiceNs <= ms || r.ServiceNs > 2*ms {
+		t.Errorf("%d µs", r.ServiceNs/1000)
+	}
+}
+
 func TestABlockedDiskHangsButAPausedProcessDoesNot(t *testing.T) {
 	var blocked, paused Judge
 	probes := 0
