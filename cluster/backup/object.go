@@ -141,7 +141,9 @@ func (r *Repository) put(ctx context.Context, name string, data *pagedBuffer, lo
 		r.beat()
 		return r.limiter.WaitN(ctx, n)
 	}
-	return Retry(ctx, func() error { return r.store.put(ctx, name, &payload{data.reader(), data, throttle}, lockUntil) })
+	return Retry(ctx, func() error {
+		return r.store.put(ctx, name, &payload{data.reader(), data, throttle}, lockUntil)
+	})
 }
 
 // list may report an object more than once.

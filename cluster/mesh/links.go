@@ -143,8 +143,10 @@ func (l *Links) bad() (out []wire.LinkReport) {
 				others = append(others, rate)
 			}
 		}
-		if slices.Sort(others); len(others) > 0 && all.bytes >= slowBytes && all.full >= slowSpans && max(rates[id], 1)*slowTimes <= others[len(others)/2] {
-			r.MBs, r.Others = uint32(max(rates[id], 1)), uint32(others[len(others)/2]) //nolint:gosec // no network carries as much
+		slices.Sort(others)
+		own, saturated := max(rates[id], 1), all.bytes >= slowBytes && all.full >= slowSpans
+		if len(others) > 0 && saturated && own*slowTimes <= others[len(others)/2] {
+			r.MBs, r.Others = uint32(own), uint32(others[len(others)/2]) //nolint:gosec // no network carries as much
 		}
 		if r.Lost > 0 || r.MBs > 0 {
 			out = append(out, r)

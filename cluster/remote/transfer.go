@@ -74,8 +74,8 @@ func (j *job) rate() float64 {
 	return j.bytesPerSecond
 }
 
-// throttle waits until a limiter, which all transfers in one direction share, lets some bytes pass. A
-// burst of a tenth of a second makes up for delays elsewhere.
+// throttle waits until a limiter, which all transfers in one direction share, lets some bytes pass.
+// A burst of a tenth of a second makes up for delays elsewhere.
 func throttle(ctx context.Context, limiter *rate.Limiter, bytes int, bytesPerSecond uint64) (err error) {
 	const piece = 64 << 10 // the limiter refuses more than a burst
 	if bytesPerSecond == 0 {

@@ -25,8 +25,8 @@ const (
 	blockedMax = 2 * time.Minute
 )
 
-// A Gate is called with the size of each chunk before that is sent or used. It throttles the stream by
-// blocking, and ends it by returning an error.
+// A Gate is called with the size of each chunk before that is sent or used. It throttles the stream
+// by blocking, and ends it by returning an error.
 type Gate func(bytes int) error
 
 // SendStream compresses and sends what produce writes. The receiver gets produce's error too.
