@@ -30,7 +30,7 @@ func (w *Writes) serviceNs() int64 { return w.Ns / w.units() }
 // blend adds newer writes to a moving sum, in which each earlier sample loses a quarter.
 func (w *Writes) blend(newer *Writes) {
 	const scale = 64 // keeps the fractions of requests
-	w.Requests = w.Requests*3/4 + scale*newer.Requests
+	w.Requests = w.Requests*3/4 + scale*max(newer.Requests, 1)
 	w.Bytes = w.Bytes*3/4 + scale*newer.Bytes
 	w.Ns = w.Ns*3/4 + scale*newer.Ns
 }
