@@ -543,8 +543,7 @@ func (o *Owner) fencingStep() {
 	o.fence.hardDisks = o.cfg.Scheduler.Classes.hardDisks
 	o.fence.slackNs = o.disks.fenceSlackNs(&o.fence)
 	wasBehind := o.fence.behind
-	waitNs := max(o.cfg.FenceWaitNs, o.fence.slackNs, o.fenceGraceNs())
-	c, releaseWhy := o.fence.decide(o.v, o.now, waitNs, nodeDead)
+	c, releaseWhy := o.fence.decide(o.v, o.now, o.fenceWaitNs(), nodeDead)
 	o.suspendedFor = o.fence.why
 	if len(o.fence.behind.Minus(wasBehind)) > 0 {
 		o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,

@@ -52,14 +52,17 @@ func (o *Owner) withinGrace(x *disk) bool {
 	return overdueNs <= o.graceNs(x, inTransit || starting)
 }
 
-// fenceGraceNs returns how long load may delay the reports that a takeover still lacks.
-func (o *Owner) fenceGraceNs() (ns int64) {
+// fenceWaitNs returns how long a takeover waits for the reports that it lacks.
+func (o *Owner) fenceWaitNs() int64 {
+	waitNs := max(o.cfg.FenceWaitNs, o.fence.slackNs)
 	for _, x := range o.disks {
-		if x.inSync && x.link.up && o.fence.of(x.id) == nil && !rule.Off("GRACE_FENCE") {
-			ns = max(ns, o.graceNs(x, x.link.downNs <= o.fence.startNs))
+		graceNs := o.graceNs(x, x.link.downNs <= o.fence.startNs)
+		// The search for the report comes last, because a volume may have hundreds of disks.
+		if graceNs > waitNs && x.inSync && x.link.up && !rule.Off("GRACE_FENCE") && o.fence.of(x.id) == nil {
+			waitNs = graceNs
 		}
 	}
-	return ns
+	return waitNs
 }
 
 // writeWaitNs returns how long the oldest uncommitted write has waited.
