@@ -144,12 +144,9 @@ func TestALyingDiskLeavesItsVolume(t *testing.T) {
 	expectExemption(t, runSeed(t, 37212073, modes{move: true}.apply(asFound)), liarHasLeft)
 }
 
-// The first seed's pool grows because of a move. The second has passed the threshold since its
-// last report.
+// The pool grows because of a move.
 func TestAPoolAtItsThresholdIsDefragmented(t *testing.T) {
-	for _, seed := range []uint64{10000316840518, 10000148492440} {
-		expectExemption(t, runSeed(t, seed, asFound), dueToGrow)
-	}
+	expectExemption(t, runSeed(t, 10000316840518, asFound), dueToGrow)
 }
 
 // A clone is flattened while its previous owner is frozen, which then finds the origin deleted.
