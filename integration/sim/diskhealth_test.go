@@ -88,8 +88,7 @@ func saturatedRows() (rows []diskRow) {
 	for _, s := range []diskScenario{
 		{name: "slows-64KiB", sectors: 128, step: slows},
 		{name: "creeps", step: creeps},
-		// The disk holds this queue for 3 s before it is four times slower than its peers.
-		{name: "creeps-64KiB", sectors: 128, limitMs: 4000, step: creeps},
+		{name: "creeps-64KiB", sectors: 128, step: creeps},
 		{name: "write-back-slows", step: func(h *host, ns int64) { writeBack(h).costNs = costNs(ns) }},
 		{name: "write-back-hangs", limitMs: 10_000, step: func(h *host, _ int64) { writeBack(h).costNs = 60 * second }},
 		{name: "reads-slow", seconds: 16, step: func(h *host, ns int64) { reads(h).costNs = costNs(ns) }},
