@@ -103,5 +103,12 @@ func shardSetChanged(old, v *membership.Volume) bool {
 	growthEnded := old.Growth != nil && (v.Growth == nil || v.Growth.Gen != old.Growth.Gen)
 	planEnded := old.Planned != nil && (v.Planned == nil || v.Planned.Gen != old.Planned.Gen)
 	migrated := a.Moved != b.Moved || a.Swapped != b.Swapped || old.MigrationGen() != v.MigrationGen()
-	return len(a.Extents) != len(b.Extents) || growthEnded || planEnded || migrated
+	return extentsChanged(a.Extents, b.Extents) || growthEnded || planEnded || migrated
+}
+
+// extentsChanged reports whether a volume has gained or lost extents, which happens at its end.
+// A node that catches up may skip a shrink and a growth that leave their number as it was.
+func extentsChanged(a, b []raid.Extent) bool {
+	n := len(a)
+	return n != len(b) || (n > 0 && !slices.Equal(a[n-1].Shards, b[n-1].Shards))
 }
