@@ -193,7 +193,9 @@ func (k *diskKeeper) failed(d *hostDisk, err error) {
 
 // drive puts an open disk to work for a process.
 func (p *process) drive(d *hostDisk, disk *store.Disk) {
-	if was := p.w.called[d.id]; was == nil || was.id != d.id || was.gen < d.gen {
+	was := p.w.called[d.id]
+	recovered := was != nil && was.cluster != d.cluster && d.cluster == p.w.cluster // generations may go back
+	if was == nil || was.id != d.id || was.gen < d.gen || recovered {
 		p.w.called[d.id] = d
 	}
 	dr := &driver{p: p, hd: d, disk: disk, id: d.id, gen: d.gen}

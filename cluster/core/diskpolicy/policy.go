@@ -388,10 +388,17 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 		d.Do = fmt.Sprintf("to use it again: clade disk attach %d; "+
 			"to replace it with an empty disk: clade disk replace %[1]d PATH", row.ID)
 		return
+	case d.Ident.Disk != 0 && d.Ident.Disk != row.ID && d.Ident.Disk != row.Former:
+		// Attaching does not renumber it, because its shards may be the only current ones.
+		p.refuse(d, "wait: this node may not know that yet; if this message stays after a recovery or restore, "+
+			"check your volumes' data, then erase the disk: "+
+			refusal.Command("disk", "replace", row.ID, d.Path, "--force"),
+			"it has replaced disk %d as a spare, but the cluster knows it as disk %d", d.Ident.Disk, row.ID)
+		d.retryNs = now + probeAgainNs
+		return
 	// Generations of a previous cluster say nothing: this one may have been recovered from an older
 	// state.
-	case d.Ident.Cluster == [16]byte(p.opt.Cluster) && d.Ident.AttachGen > row.AttachGen,
-		d.Ident.Disk != 0 && d.Ident.Disk != row.ID && d.Ident.Disk != row.Former:
+	case d.Ident.Cluster == [16]byte(p.opt.Cluster) && d.Ident.AttachGen > row.AttachGen:
 		p.refuse(d, fmt.Sprintf("see clade disk list; if the cluster was restored from a backup, "+
 			"detach the disk and attach it again: "+
 			"clade disk detach %d, then %s", row.ID, refusal.Command("disk", "attach", row.ID, d.Path)),
