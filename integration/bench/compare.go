@@ -32,7 +32,7 @@ func (b *bencher) compare(ctx context.Context) {
 
 func (b *bencher) compareRow(ctx context.Context, row string) error {
 	spec := b.shape(row)
-	spec.NVMe, spec.CacheBytes = b.setup.nvme, b.setup.cacheMiB*mib
+	spec.NVMe = b.setup.nvme
 	b.setup.noRestart = b.setup.noRestart || b.setup.degraded
 	var prepare preparation
 	if b.setup.thin {

@@ -137,6 +137,8 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 		f.BoolVar(&b.setup.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
 		f.BoolVar(&b.setup.thin, "thin", false, "use thin volumes")
 		f.BoolVar(&b.setup.degraded, "degraded", false, "kill a node after filling the volume; implies --no-restart")
+	}
+	if kind == &compareBenchmark || kind == &agedBenchmark {
 		f.Int64Var(&b.setup.cacheMiB, "cache", 0, "MiB of each node's cache (default: as a node chooses)")
 	}
 	var hardware pflag.FlagSet

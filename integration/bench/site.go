@@ -181,6 +181,7 @@ func (b *bencher) shape(row string) lab.Spec {
 		row12: {Layout: "1+2", Nodes: 3}, row42: {Layout: "4+2", Nodes: 6},
 	}[row]
 	spec.SizeBytes, spec.MTU = b.setup.sizeMiB*mib, cmp.Or(spec.MTU, 9000)
+	spec.CacheBytes = b.setup.cacheMiB * mib
 	if row != rowRAM {
 		spec.DiskBytes = diskBytes
 	}
