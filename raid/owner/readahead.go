@@ -29,6 +29,12 @@ const (
 	// A sequence is more than one request if its host has waited for an answer this often, or if it
 	// is this many times longer than Config.AheadAfter: by default, 2 MiB.
 	scanWaits, scanFactor = 2, 64
+
+	// A fast stream that bypasses the cache would use up its window before the disks answer. It is
+	// read further ahead, by a part of its length, which is wasted when the stream ends.
+	leadBytesMax   = 8 << 20
+	leadLengthPart = 16
+	fastStreamNs   = 10 * ms // between two windows. A slow stream's runs would expire unread
 )
 
 // sequence is a series of reads that each begin where the last one ended.
@@ -37,6 +43,8 @@ type sequence struct {
 	length uint64 // bytes read so far
 	ahead  uint64 // end of what was read ahead; 0: the cache had everything
 	usedAt uint64 // admission number of its last read
+
+	fastUntilNs int64 // it is a fast stream if it needs its next window before then
 
 	last     raid.Span // of its last read
 	previous uint64    // admission number of the read before that; 0: none
@@ -159,7 +167,12 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 		}
 		cacheBytes := uint64(l.cache.limit) * raid.BlockBytes
 		window, long := min(s.length, aheadBytesMax, cacheBytes/aheadCachePart), cacheBytes/longCachePart
-		if from, to, due := s.wants(window, size); due {
+		from, to, due := s.wants(window, size)
+		if lead := l.lead(s); lead >= 2*aheadBytesMax {
+			to = s.leadEnd(lead, size)
+			due = to > from
+		}
+		if due {
 			s.ahead = 0
 			if to = l.locate(s, from, to); l.fetchAhead(s, s.length > long) {
 				s.ahead = to
@@ -169,6 +182,26 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 	}
 	q.due = q.due[:0]
 	return used
+}
+
+// leadEnd returns the end of the last whole window within a lead. Such windows make long Reads.
+func (s *sequence) leadEnd(lead, size uint64) uint64 {
+	end := (s.next + lead) / aheadBytesMax * aheadBytesMax
+	if s.locator != nil { // size is that of the pool, and the locator knows where the volume ends
+		return end
+	}
+	return min(end, size)
+}
+
+// lead returns how far to read ahead of a fast stream, and 0 for any other sequence. It leaves a
+// third of the memory that is available for runs to other reads.
+func (l *reader) lead(s *sequence) uint64 {
+	if l.now >= s.fastUntilNs {
+		return 0
+	}
+	own := int(max(s.ahead, s.next) - s.next)
+	available := (l.cache.limit/bypassCachePart-l.cache.inRuns)*raid.BlockBytes + own
+	return min(leadBytesMax, s.length/leadLengthPart, uint64(max(available, 0))*2/3)
 }
 
 // lacking reports whether a block is still being fetched.
@@ -206,8 +239,10 @@ func compareRows(a, b raid.RowKey) int {
 func (l *reader) fetchAhead(of *sequence, long bool) (any bool) {
 	spans, scattered := l.ahead.spans, of.locator != nil && !rule.Off("AHEAD_GAPS")
 	if l.mayBypass(spans, l.cache.isStream(of.length)) && l.bypass(spans, scattered) {
+		of.fastUntilNs = l.now + fastStreamNs
 		return true
 	}
+	of.fastUntilNs = 0
 	var roles raid.Roles // they are fetched together, or each would wait for the previous one
 	for i, s := range spans {
 		x := l.cache.rows[s.Key]
