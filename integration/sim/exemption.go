@@ -49,6 +49,7 @@ const (
 	lateZeros
 	twoHistories
 	replacedEvidence
+	remadeImage
 	exemptionKinds
 )
 
@@ -91,6 +92,7 @@ var exemptionNames = [exemptionKinds]string{
 	lateZeros:            "write of zeros is answered after a reservation's fence",
 	twoHistories:         "only ledgers judge a restore that may have forked",
 	replacedEvidence:     "a spare has replaced a disk with newer writes",
+	remadeImage:          "restored disk repeats a migration that has ended",
 }
 
 // exemptions counts how often each exemption has applied.

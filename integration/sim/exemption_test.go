@@ -133,6 +133,10 @@ var diskExemptions = map[exemption]exemptionCase{
 		b.s.comes = true
 		b.look(2, choose[raid.Epoch](legal, 0, 2), false)
 	}),
+	remadeImage: predicateCase(func(b *badState, legal bool) bool {
+		b.mv.Growth = &membership.Growth{Disks: raid.DiskSet{choose[raid.DiskID](legal, 2, 1)}}
+		return b.c.repeatsMigration(1, b.mv)
+	}),
 	leftVolume: stateCase("I6", func(b *badState, legal bool) {
 		b.look(3, 3, false)
 		b.s.left = true

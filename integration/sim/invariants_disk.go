@@ -3,6 +3,7 @@ package sim
 import (
 	"slices"
 
+	"clade/membership"
 	"clade/raid"
 	"clade/store"
 )
@@ -126,15 +127,15 @@ func (c *invariants) afterDisk(d *driver) {
 	}
 }
 
-// allocates reports whether the newest state has a growth or a migration onto a disk.
-func (c *invariants) allocates(d raid.DiskID, vol raid.VolumeID) bool {
-	v := c.w.newestState().Volume(vol)
-	return v != nil && v.AllocatesOn(d)
+// repeatsMigration reports whether a restored disk has made shards for a growth or a migration that
+// has ended in the volume's newest state. Unlike a new disk, it then lacks committed batches.
+func (c *invariants) repeatsMigration(d raid.DiskID, newest *membership.Volume) bool {
+	return c.w.history.exempt.when(remadeImage, newest == nil || !newest.AllocatesOn(d))
 }
 
 func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 	if c.w.history.exempt.when(remadeVolume, s.comes && v.Start == 0) { // what it had of the volume is gone
-		image := s.rolled && d.hd.restored && !c.allocates(d.id, s.vol) // it repeats a migration that has ended
+		image := s.rolled && d.hd.restored && c.repeatsMigration(d.id, c.w.newestState().Volume(s.vol))
 		*s = shadow{disk: s.disk, vol: s.vol, fenceSaid: s.fenceSaid, rolled: image}
 	}
 	if s.left && v.Fence == 0 && v.Damaged { // its node has started anew with an older state, by which the disk lacks its shards
