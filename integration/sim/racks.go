@@ -98,6 +98,7 @@ func (j *injector) powerCircuit(h *host) []*host {
 // the rack may fail. The volumes must be served without it. Unless an operator has moved data or
 // retired nodes, status must say so of every rack.
 func (w *world) outlivesRacks() {
+	w.confirmUnnamedRacks()
 	w.spreadRecreatedVolumes()
 	for _, h := range w.hosts {
 		if w.shape.topology.rackOf(h.index) == "" || h.rack()[0] != h {
@@ -121,6 +122,24 @@ func (w *world) outlivesRacks() {
 		}
 		w.count.hit("rack may fail")
 		w.outlives("rack "+rack.Name, h.rack())
+	}
+}
+
+// confirmUnnamedRacks answers the question of status about a machine that has joined again without
+// a rack. Until then its disks get no shards, so a growth may have put two into another rack.
+func (w *world) confirmUnnamedRacks() {
+	for _, h := range w.hosts {
+		answered := func(s *membership.State) bool { return s.Node(h.id()) == nil || !s.Node(h.id()).NeedsRack }
+		if w.shape.topology.rackOf(h.index) != "" || answered(w.newestState()) {
+			continue
+		}
+		c := &membership.SetRack{Node: h.id()}
+		w.operator.want(&task{
+			what: fmt.Sprintf("machine %d is a rack of its own", h.index+1),
+			done: answered,
+			next: func(*membership.State) wire.AdminRequest { return proposal(c.CommandType(), c) },
+		})
+		w.sleep(w.shape.livenessNs)
 	}
 }
 
