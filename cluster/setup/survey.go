@@ -134,7 +134,8 @@ func decide(answers []peerAnswer, peers []string, self membership.PublicKey) (me
 		return members, nil
 	}
 	if err := allBlank(answers, peers); err != nil {
-		return nil, fmt.Errorf("no peer is a member, and a new cluster needs all of them, with blank disks:\n%w", err)
+		return nil, fmt.Errorf("no peer is a member; if the cluster exists, check that its data directories are "+
+			"mounted. A new cluster needs all peers, with blank disks:\n%w", err)
 	}
 	if answers[0].key != self && !rule.Off("CREATE_FIRST") {
 		return nil, fmt.Errorf("the first peer, %s, has yet to create the cluster", peers[0])
