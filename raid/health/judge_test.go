@@ -155,3 +155,57 @@ func TestTheReferenceIgnoresOneFailingPeer(t *testing.T) {
 		t.Errorf("%+v", got)
 	}
 }
+
+// repeat shows the judge the same sample for totalNs, and returns how many probes it asks for.
+func (r *rig) repeat(totalNs int64, s Sample) (probes int) {
+	for range totalNs / (50 * ms) {
+		r.clockNs += 50 * ms
+		if r.Step(r.clockNs, s, fastPeers) {
+			probes++
+		}
+	}
+	return probes
+}
+
+func TestWhatADiskReportsAfterAWhile(t *testing.T) {
+	quick, long := Writes{Work: small, Count: 1, Ns: ms}, Writes{Work: small, Count: 1, Ns: 900 * ms}
+	for name, c := range map[string]struct {
+		sample           Sample
+		want             raid.DiskVerdict
+		hasSpeed, probes bool
+	}{
+		"idle":                 {Sample{}, raid.DiskWorking, false, false},
+		"blocked":              {Sample{Blocked: true}, raid.DiskHung, true, true},
+		"blocked, but writing": {Sample{Blocked: true, Ended: quick}, raid.DiskWorking, true, false},
+		"late writes":          {Sample{InFlight: long}, raid.DiskSlow, true, false},
+		"a slow backlog":       {Sample{Backlog: [2]Writes{1: long}}, raid.DiskSlow, false, true},
+	} {
+		var r rig
+		probes := r.repeat(speedLifeNs+second, c.sample)
+		if r.Verdict != c.want || (r.WriteNs > 0) != c.hasSpeed || (probes > 0) != c.probes {
+			t.Errorf("%s: %+v, %d probes", name, r.DiskHealth, probes)
+		}
+	}
+}
+
+func TestAProbationDoesNotEndForLackOfPeers(t *testing.T) {
+	var r rig
+	r.run(3*second, 100*ms, small, fastPeers)
+	r.run(9*second, 100*ms, small, Reference(nil))
+	if r.Verdict != raid.DiskSlow {
+		t.Errorf("%+v", r.DiskHealth)
+	}
+}
+
+func TestAProbationIsShortAgainAfterAnHour(t *testing.T) {
+	var r rig
+	for failure := range 2 {
+		r.run(3*second, 60*ms, small, fastPeers)
+		began := r.Probation
+		r.run(7*second, ms, small, fastPeers)
+		if !began || r.Probation {
+			t.Errorf("failure %d: the probation began: %v, and lasts: %v", failure, began, r.Probation)
+		}
+		r.clockNs += forgivenNs
+	}
+}

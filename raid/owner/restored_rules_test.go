@@ -2,6 +2,7 @@ package owner
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"clade/raid"
@@ -44,6 +45,8 @@ func TestWhatATakeoverDoesWithImages(t *testing.T) {
 
 		{"damaged images", "[2 3] behind", func() { damaged(3, 2, 3); c.disk[1].EndSeq = 3 }},
 		{"damaged disks", "wait", func() { damaged(5, 2, 3) }},
+		{"for long", "release", func() { damaged(5, 2, 3); c.waitedNs = releaseAfterNs }},
+		{"two outdated lists", "[2 3] behind", func() { c.disk[1].InSyncList.No += 2 }},
 		{"empty disks", "wait", func() { damaged(0, 2, 3) }},
 		{"one that is not needed", "[2] behind", func() { damaged(3, 3); c.committed(6, 1) }},
 		{"of a recovered volume", "wait", func() { damaged(3, 2, 3); c.v.Unsure = true }},
@@ -99,6 +102,7 @@ func TestWhenATakeoverRewinds(t *testing.T) {
 		{"the lost disk may return", "wait", func() { old(); c.waitedNs = 0 }},
 		{"a silent disk", "wait", func() { old(); c.silence(2) }},
 		{"for long", "release", func() { old(); c.silence(2); c.waitedNs = releaseAfterNs }},
+		{"beside a disk without the volume", rewinds, func() { old(); c.disk[3] = nil }},
 		{"one without a list", "release", func() { old(); c.disk[2].InSyncList = nil }},
 		{"with an older list", "release", func() { old(); c.disk[2].InSyncList.Epoch-- }},
 		{"of an unknown epoch", "release", func() { old(); c.list(3, 0, 1, 2) }},
@@ -172,5 +176,42 @@ func TestASuspendedOwnerNamesTheInSyncDisksThatWentBack(t *testing.T) {
 	serving := o.Behind()
 	if o.suspendedNs = 1; serving != nil || !slices.Equal(o.Behind(), raid.DiskSet{1}) {
 		t.Errorf("%v while it serves, and then %v", serving, o.Behind())
+	}
+}
+
+func TestARewindKeepsTheMostWritesAndThenTheMostDisks(t *testing.T) {
+	ascending := []*choice{{end: 5, f: raid.DiskSet{1}}, {end: 5, f: raid.DiskSet{1, 2}}, {end: 6, f: raid.DiskSet{3}}}
+	for i, a := range ascending {
+		for j, b := range ascending {
+			if a.newerThan(b) != (i > j) {
+				t.Errorf("%+v is preferred to %+v: %v", a, b, i <= j)
+			}
+		}
+	}
+}
+
+func TestWhichDisksARewindCombines(t *testing.T) {
+	var c takeoverCase
+	for name, x := range map[string]struct {
+		prepare func()
+		to      raid.DiskSet
+		why     string
+	}{
+		"in-sync disks":           {func() { c.committed(6, 1); c.batch(2, 6, 2) }, raid.DiskSet{1, 2}, ""},
+		"a disk that left idle":   {func() { c.stale(1, 5); c.list(2, 0, 2) }, raid.DiskSet{1, 2}, ""},
+		"a disk that was emptied": {func() { c.stale(1, 5); c.stale(2, 0) }, nil, "too few"},
+		"both have lost a batch":  {func() { c.stale(1, 6) }, nil, "different writes"},
+		"a disk of an earlier epoch": {why: "different writes", prepare: func() {
+			c.stale(1, 3)
+			c.disk[1] = &raid.Report{Commit: 3, Applied: 3}
+			c.list(1, 0, 1)
+		}},
+	} {
+		c.reset()
+		c.silence(3)
+		x.prepare()
+		if to, why := PlanRewind(c.v, c.disk); !slices.Equal(to, x.to) || !strings.Contains(why, x.why) {
+			t.Errorf("%s: %v, %q", name, to, why)
+		}
 	}
 }

@@ -329,3 +329,101 @@ func TestAResyncAsksAboutEveryShardUnlessTheMissedBlocksAreKnown(t *testing.T) {
 		}
 	}
 }
+
+// Taken for the regions that a resync has filled, its last changes would prevent their copies.
+func TestAJoiningDiskIsAskedWhatItHolds(t *testing.T) {
+	o, _ := rejoining()
+	o.resyncStep()
+	if held, ok := o.fx.Requests[0].(*raid.ReqHeld); !ok || held.Stale != 5 {
+		t.Errorf("it is sent %#v", o.fx.Requests[0])
+	}
+}
+
+func TestAResyncAsksWithinTheNodesBudget(t *testing.T) {
+	o, _ := rejoining()
+	for want, used := range []int{tableBytesMax + tableReserveBytes, 0} {
+		o.cfg.Scheduler.budgets.tables.bytes = used
+		o.resyncStep()
+		if len(o.fx.Requests) != want {
+			t.Errorf("%d bytes are in flight: %d questions", used, len(o.fx.Requests))
+		}
+	}
+}
+
+func TestWhenAResyncStartsACopy(t *testing.T) {
+	for name, prevent := range map[string]func(*Owner, *join){
+		"":                 func(*Owner, *join) {},
+		"after a failure":  func(o *Owner, j *join) { j.againNs = o.now + 1 },
+		"it has ended":     func(o *Owner, j *join) { o.endJoin(j.x) },
+		"without a budget": func(o *Owner, _ *join) { o.cfg.Scheduler.budgets.copies.bytes = 1 << 30 },
+	} {
+		o, _ := rejoining()
+		o.resyncStep()
+		j := o.joins[0]
+		j.step, j.againNs = joinCopying, 0
+		j.todo.push(raid.RegionKey{})
+		prevent(o, j)
+		o.startCopies(j)
+		if (len(o.copies) == 1) != (name == "") {
+			t.Errorf("%q: %d copies", name, len(o.copies))
+		}
+	}
+}
+
+// A resync eventually discards the blocks that all sources have lacked for long.
+func TestASilentSourceRestartsTheWaitForLostBlocks(t *testing.T) {
+	j := newJoin(&disk{}, 5)
+	var region raid.RegionKey
+	j.failed(region, true, second)
+	j.failed(region, false, 2*second)
+	j.failed(region, true, 3*second)
+	if got := j.lacking[region]; got != 3*second {
+		t.Errorf("the sources have lacked the blocks since %d ms", got/ms)
+	}
+}
+
+func TestTheWholeRegionIsCopiedAfterARefusedPart(t *testing.T) {
+	j := newJoin(&disk{}, 5)
+	j.missed = &missed{from: 6}
+	j.missed.rows.add(raid.RowKey{})
+	j.todo.push(raid.RegionKey{})
+	for _, partial := range []bool{true, false} {
+		c := j.next()
+		if (c.ranges != nil) != partial || j.refused(c, second) != partial {
+			t.Fatalf("partial: %v, ranges %v, %d regions remain", partial, c.ranges, j.todo.len)
+		}
+	}
+}
+
+func TestAResyncPlansEachExtentWhenItsRepliesHaveArrived(t *testing.T) {
+	o, x := rejoining()
+	j := newJoin(x, 5)
+	j.enter(10)
+	asks, _ := j.askChanged(9, 0, &o.shards)
+	j.planning.shards = append(j.planning.shards, raid.ShardRef{Extent: 1})
+	j.planning.total++
+	j.planning.awaited[1] = 2
+	for i, want := range []int{0, 50} {
+		j.asked = map[uint64]regionsAsk{1: asks[i]}
+		j.answered(&raid.DiskReply{ID: 1, Regions: []raid.Seq{5, 6}}, 0)
+		o.continueJoin(j)
+		if got := j.status().ScannedPercent; got != want || j.plannable() {
+			t.Errorf("%d replies: %d%% are scanned, plannable: %v", i+1, got, j.plannable())
+		}
+	}
+}
+
+func TestWritesStepTheListOnlyAtIntervals(t *testing.T) {
+	o, _ := rejoining()
+	for i, want := range []bool{true, false, true} {
+		o.commit++
+		if o.lists.stepIfDue(o.disks, &o.progress) != want {
+			t.Errorf("write %d causes a step: %v", i, !want)
+		}
+		o.storeLists()
+		if got := o.Floor().Seq; (got == o.commit) != want {
+			t.Errorf("write %d: the floor is %d, the commit point %d", i, got, o.commit)
+		}
+		o.now += stepEveryNs / 2
+	}
+}

@@ -446,3 +446,42 @@ func TestOnlyItsOwnActivateMakesAnOwnerActive(t *testing.T) {
 		}
 	}
 }
+
+// A second decision could replace the choice that Raft is about to apply.
+func TestACandidateWaitsForItsProposal(t *testing.T) {
+	var c takeoverCase
+	c.reset()
+	o := c.candidate()
+	for _, want := range []int{1, 0} {
+		if _, fx := c.answer(o, ms, 1, 2, 3); len(fx.Proposals) != want {
+			t.Errorf("%d proposals, want %d", len(fx.Proposals), want)
+		}
+	}
+}
+
+func TestKeptWritesAreAnsweredOnceAllDisksHaveStarted(t *testing.T) {
+	var c takeoverCase
+	c.reset()
+	c.batch(2, 6, 1, 2, 3)
+	c.disk[1].Records[0].Reqs = make([]raid.ReqHeader, 1)
+	o := c.candidate()
+	_, fx := c.answer(o, 0, 1, 2, 3)
+	v, err := c.v.Apply(fx.Proposals[0])
+	if err != nil {
+		t.Fatal(err)
+	}
+	o.SetVolume(o.now, v)
+	for i, want := range []int{0, 0, 1} {
+		o.disks[i].chain.known = true
+		if got := len(o.Turn().Forward); got != want {
+			t.Errorf("%d disks have started: %d answers", i+1, got)
+		}
+	}
+}
+
+func TestWithOnlyOldDataEveryStartedDiskNamesItsEpoch(t *testing.T) {
+	reports := []diskReport{{gone: true}, {rep: &raid.Report{}}, {rep: &raid.Report{Start: 4}}}
+	if got := begun(reports, nil); !slices.Equal(got, []raid.Epoch{4}) {
+		t.Errorf("epochs %v", got)
+	}
+}
