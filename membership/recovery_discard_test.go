@@ -51,6 +51,7 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"the fork is not logged":   {discards, func() { r.atFork = nil }},
 		"it has no disk":           {discards, func() { r.other.own = nil }},
 		"a disk is missing":        {discards, func() { delete(r.other.found, 1) }},
+		"a disk is damaged":        {discards, func() { r.other.found[3][1].Damaged = true }},
 		"its machines are missing": {discards, func() { r.other.state = &State{} }},
 		"another serial number":    {keeps, func() { written(); theirs.Identity.Serial = "x" }},
 		"created later":            {keeps, func() { written(); theirs.CreatedMs++ }},
@@ -59,6 +60,7 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"a later Activate vouches": {keeps, func() { below(); r.kept.state.Recoveries.Floors[0].Epoch++ }},
 		"a disk without a list":    {keeps, func() { r.kept.found[2][1].InSyncList = nil }},
 		"a disk that is not used":  {keeps, func() { delete(r.kept.found[2], 1); own.Data.Member(2).Since = 0 }},
+		"a disk lacks its epoch":   {shares, func() { own.Data.Member(2).Since = 2 }},
 		"a disk has lost it":       {shares, func() { delete(r.kept.found[2], 1) }},
 
 		"too few disks":     {adopts, outnumbered},
@@ -240,5 +242,14 @@ func TestARecoveredClusterDoesNotDivergeFromItsAncestor(t *testing.T) {
 	recovered := mustRecover(t, sources[0].Log.committedState().State, f)
 	if d := FindDivergence(append(sources, Source{Copy: &Backup{State: recovered}}), f); d != nil {
 		t.Errorf("%+v", d)
+	}
+}
+
+// Both histories may have given the same number to different disks.
+func TestADiskWithAnotherUUIDIsForeign(t *testing.T) {
+	r := newReunion(t)
+	r.other.state.Disk(3).UUID[5]++
+	if got := r.other.foreignDisks(r.kept.state); !got.Has(3) {
+		t.Errorf("only %v are foreign", got)
 	}
 }

@@ -283,3 +283,56 @@ func TestAReplacedNodeHaltsNoMember(t *testing.T) {
 		t.Fatal("n1 ignores the evidence of its own disk, or keeps its lease")
 	}
 }
+
+func TestANodeAnnouncesItsHistoryOnlyWhenItGetsAMark(t *testing.T) {
+	l := runningLab(t, 3)
+	leader, _ := l.box(1).node.group.Leader()
+	follower, announcements := l.box(leader%3+1), 0
+	l.pass(second)
+	follower.loses = func(m *wire.PeerMessage) bool {
+		if m.History != nil {
+			announcements++
+		}
+		return false
+	}
+	l.commitBarriers(leader, 3)
+	if announcements > 0 {
+		t.Fatalf("%d announcements without an election", announcements)
+	}
+	l.box(leader).kill()
+	l.until("the new leader's mark is announced", func() bool { return announcements > 0 })
+}
+
+func TestAPeerThatIsAheadIsComparedAgain(t *testing.T) {
+	l := runningLab(t, 3)
+	n1, h := l.box(1).node, l.box(2).node.History()
+	h.Voter = false
+	h.Own.History.Last.Index = n1.State().Applied + 1 // with a digest that n1 will not reach
+	n1.Peer(l.now, 2, &wire.PeerMessage{History: h})
+	if n1.Divergence() != nil {
+		t.Fatal("n1 has halted before it could compare")
+	}
+	n1.ready.proposeRepeated(&membership.Barrier{})
+	l.until("n1 halts", func() bool { return n1.Divergence() != nil })
+}
+
+func TestALogEntryProvesARevertOnlyToAnUpgradedNodeThatHasIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		level    membership.Capability
+		ahead    uint64
+		reverted bool
+	}{
+		"another entry":      {membership.CapHistories, 0, true},
+		"an unknown entry":   {membership.CapHistories, 9, false},
+		"before the upgrade": {membership.CapHistories - 1, 0, false},
+	} {
+		l := newLab(t, 1)
+		l.level = int(c.level)
+		l.found()
+		n, h := l.box(1).node, &wire.History{LastEntry: 1}
+		h.Own.History.Last.Index = n.State().Applied + c.ahead
+		if n.isReverted(h) != c.reverted {
+			t.Errorf("%s: reverted: %v", name, !c.reverted)
+		}
+	}
+}
