@@ -10,6 +10,7 @@ import (
 
 	"clade/aoe/link"
 	"clade/aoe/link/linktest"
+	"clade/integration/wait"
 )
 
 // mappedPair opens a port that sends and a mapped one, and returns a batch with one frame that the second has received.
@@ -146,11 +147,12 @@ func TestMappedGrows(t *testing.T) {
 	}
 	long := linktest.Frame(to.MAC(), from.MAC(), 0, 7, 3, 9014)
 	sendAll(t, from, long)
-	for limit := time.Now().Add(20 * time.Second); to.Stats().RxBad == 0 && time.Now().Before(limit); time.Sleep(time.Millisecond) {
+	wait.Until(t, "the frame is counted as bad", func() bool {
 		if n, err := to.Receive(make([]link.RxFrame, 8)); n != 0 || err != nil {
 			t.Fatalf("received %d frames that are cut off: %v", n, err)
 		}
-	}
+		return to.Stats().RxBad > 0
+	})
 	inside(w.spaces[1], func() {
 		if state := to.State(); state != link.StateUp {
 			t.Errorf("state %v", state)

@@ -2,13 +2,13 @@ package link_test
 
 import (
 	"testing"
-	"time"
 
 	"github.com/vishvananda/netlink"
 
 	"clade/aoe"
 	"clade/aoe/link"
 	"clade/aoe/link/linktest"
+	"clade/integration/wait"
 )
 
 // Nodes in one network namespace, each with its own veth, must receive each other's frames.
@@ -22,12 +22,10 @@ func TestOwnHostHearsAnotherInterfaceOfItsNamespace(t *testing.T) {
 		ports = append(ports, port)
 	}
 	batch := make([]link.RxFrame, 8)
-	for limit := time.Now().Add(20 * time.Second); time.Now().Before(limit); time.Sleep(10 * time.Millisecond) {
+	wait.Until(t, "a frame arrives", func() bool {
 		// Frames are lost until the kernel has noticed the carrier.
 		_, _ = ports[0].Send([]link.TxFrame{{Header: linktest.Frame(aoe.Broadcast, ports[0].MAC(), 0, 7, 1, 64)}})
-		if n, _ := ports[1].Receive(batch); n > 0 {
-			return
-		}
-	}
-	t.Error("no frame arrives")
+		n, _ := ports[1].Receive(batch)
+		return n > 0
+	})
 }

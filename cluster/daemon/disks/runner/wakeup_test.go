@@ -2,8 +2,8 @@ package runner
 
 import (
 	"testing"
-	"time"
 
+	"clade/integration/wait"
 	"clade/raid"
 	"clade/store"
 )
@@ -18,12 +18,10 @@ func TestWakeUpsDoNotPostponeTheWorkOfAQuietDisk(t *testing.T) {
 	record := &raid.Record{Epoch: 1, Seq: 1, BID: 1, Parts: raid.DiskSet{3}, Blocks: blocks}
 	before := stats().Checkpoints
 	w.give(&raid.ReqPrepare{Envelope: raid.Envelope{Stream: 1}, Rec: record})
-	for began := time.Now(); stats().Checkpoints == before; time.Sleep(time.Millisecond) {
-		if time.Since(began) > time.Minute {
-			t.Fatalf("no checkpoint covers the write: %+v", stats())
-		}
+	wait.Until(t, "a checkpoint covers the write", func() bool {
 		w.ring()
-	}
+		return stats().Checkpoints != before
+	})
 }
 
 func TestTheBellWakesOnlyADiskThatExpectsAResult(t *testing.T) {
