@@ -185,8 +185,10 @@ func (l *reader) readAhead(size uint64, budget int) (used int) {
 }
 
 // leadEnd returns the end of the last whole window within a lead. Such windows make long Reads.
+// It adds at most two at a time, which bounds the work of a turn.
 func (s *sequence) leadEnd(lead, size uint64) uint64 {
-	end := (s.next + lead) / aheadBytesMax * aheadBytesMax
+	end := min(s.next+lead, max(s.ahead, s.next)+2*aheadBytesMax)
+	end -= end % aheadBytesMax
 	if s.locator != nil { // size is that of the pool, and the locator knows where the volume ends
 		return end
 	}
