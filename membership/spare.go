@@ -54,6 +54,10 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 	return Result{Disk: d.ID, Node: d.Node}
 }
 
+// KnownAs reports whether the number in a disk's header fits its row. It does not if the disk has
+// replaced another as a spare, and the state has yet to learn that, or has forgotten it.
+func (d *Disk) KnownAs(id raid.DiskID) bool { return id == 0 || id == d.ID || id == d.Former }
+
 // Lost reports whether a disk cannot be used until an operator acts: it has failed, or its node is
 // down. A disk that was detached, or belongs to a draining node, is away on purpose. A node that
 // retires drains, too, but its operator does not mean to bring it back.

@@ -388,10 +388,10 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 		d.Do = fmt.Sprintf("to use it again: clade disk attach %d; "+
 			"to replace it with an empty disk: clade disk replace %[1]d PATH", row.ID)
 		return
-	case d.Ident.Disk != 0 && d.Ident.Disk != row.ID && d.Ident.Disk != row.Former:
+	case !row.KnownAs(d.Ident.Disk):
 		// Attaching does not renumber it, because its shards may be the only current ones.
-		p.refuse(d, "wait: this node may not know that yet; if this message stays after a recovery or restore, "+
-			"check your volumes' data, then erase the disk: "+
+		p.refuse(d, "wait: this node may not know that yet. If this message stays, and a volume lacks data, "+
+			"run clade recover with this disk connected; otherwise erase the disk: "+
 			refusal.Command("disk", "replace", row.ID, d.Path, "--force"),
 			"it has replaced disk %d as a spare, but the cluster knows it as disk %d", d.Ident.Disk, row.ID)
 		d.retryNs = now + probeAgainNs

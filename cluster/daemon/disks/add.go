@@ -401,6 +401,10 @@ func (m *Manager) askOfOwn(ctx context.Context, p *diskformat.Device, replace ra
 	}
 	refused, err := inbox.Ask(ctx, m.opt.Inbox, func() error {
 		u := diskformat.UseOf(m.opt.Node.State(), p.Ident, p.Has)
+		if u.Disk != 0 && u.Disk == replace && !m.opt.Node.State().Disk(replace).KnownAs(p.Ident.Disk) {
+			p.Keep("to use that data, stop all nodes, and run clade recover with this disk connected")
+			return nil
+		}
 		if u.Disk != 0 && (u.Disk == replace || (copied && m.byID[u.Disk] != nil)) {
 			p.Unneeded()
 			if u.Keeps && u.Disk == replace {
