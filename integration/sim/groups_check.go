@@ -131,7 +131,8 @@ func (g *grouper) followSets(s *membership.State) {
 			c.to, g.unread = g.app.sent(), append(g.unread, c)
 			g.w.count.hit(fmt.Sprint("set ready: ", set.Kind))
 		}
-		if !set.Complete() && !g.w.shape.recovers && !g.app.rewound() {
+		incomplete := slices.ContainsFunc(set.Members, func(m membership.SetMember) bool { return m.Lost })
+		if incomplete && !g.w.shape.recovers && !g.app.rewound() {
 			g.w.fail("set %s is incomplete", set.Name)
 		}
 	}

@@ -174,7 +174,9 @@ func (m *mover) finish() {
 			plan := plan.Migrations(s, plan.CurrentOptions(s))
 			return said && !s.Moving.Stopped && len(plan.Moves)+len(plan.Blocked) == 0 &&
 				!slices.ContainsFunc(s.Nodes, func(n membership.Node) bool { return n.Retires }) &&
-				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool { return d.Removes || d.Rebuilding }) &&
+				!slices.ContainsFunc(s.Disks, func(d membership.Disk) bool {
+					return d.Removes || d.Rebuilding || (d.Evacuating && placedMiB(s, d.ID) > 0)
+				}) &&
 				!slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
 					return v.Choice.Busy() || v.Planned != nil || len(v.Data.Dests) > 0
 				})

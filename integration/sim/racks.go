@@ -12,6 +12,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/membership/placement"
 	"clade/raid"
 )
 
@@ -111,7 +112,7 @@ func (w *world) outlivesRacks() {
 		rack := status.Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
 			if w.shape.rates[faultEmpty] > 0 ||
-				(rack != nil && w.lacksSpaceToSpread(status, rack.Stop, w.newestState().Space())) {
+				(rack != nil && w.lacksSpaceToSpread(status, rack.Stop, w.freeSpace())) {
 				continue
 			}
 			if rack == nil {
@@ -132,6 +133,12 @@ func (w *world) confirmUnnamedRacks() {
 		answered := func(s *membership.State) bool { return s.Node(h.id()) == nil || !s.Node(h.id()).NeedsRack }
 		if w.shape.topology.rackOf(h.index) != "" || answered(w.newestState()) {
 			continue
+		}
+		asked := w.operator.anyone(w.newestState())
+		status := report.Judge(asked.node.View(asked.now()))
+		question := func(p report.Problem) bool { return p.Key == fmt.Sprintf("node-%d-rack", h.id()) }
+		if !slices.ContainsFunc(slices.Concat(status.Problems, status.Notices), question) {
+			w.fail("machine %d gets no shards, but status does not ask for its rack", h.index+1)
 		}
 		c := &membership.SetRack{Node: h.id()}
 		w.operator.want(&task{
@@ -190,6 +197,17 @@ func listsVolume(text, address string) bool {
 		}
 	}
 	return false
+}
+
+// freeSpace lists the disks with the racks in which they really are.
+func (w *world) freeSpace() (space membership.Space) {
+	s := w.newestState()
+	for _, h := range w.hosts {
+		for _, d := range s.DisksOf(h.id()) {
+			space = append(space, placement.Disk{Rack: h.rack()[0].id(), FreeMiB: freeMiB(s, s.Disk(d))})
+		}
+	}
+	return space
 }
 
 // lacksSpaceToSpread reports whether status warns of each volume that would stop with a rack, while

@@ -163,11 +163,33 @@ func (w *world) demandDefragmented(id raid.VolumeID) {
 			return fmt.Sprintf("slot %d is not defragmented: %+v", mv.Slot, r)
 		case r.Outcome == "":
 			w.count.hit("volume defragmented at rest")
-		case !w.lacksWorkspace(r.Outcome, mv.FullestDiskPercent(s)):
+		case !w.lacksWorkspace(r.Outcome, fullestDiskPercent(s, mv.Data)):
 			w.fail("slot %d: defragmenting at rest ends as %s", mv.Slot, r.Outcome)
 		}
 		return ""
 	})
+}
+
+// placedMiB counts the shards on a disk, without the totals by which the product decides.
+func placedMiB(s *membership.State, d raid.DiskID) (mib uint64) {
+	for _, v := range s.Volumes {
+		for _, shard := range v.Data.ShardsOn(d) {
+			mib += uint64(shard.Regions)
+		}
+	}
+	return mib
+}
+
+func freeMiB(s *membership.State, d *membership.Disk) int64 {
+	return int64(d.CapacityMiB) - int64(placedMiB(s, d.ID)+d.OrphanedMiB)
+}
+
+func fullestDiskPercent(s *membership.State, v *raid.Volume) (percent int) {
+	for _, m := range v.Members {
+		d := s.Disk(m.Disk)
+		percent = max(percent, int(100-100*freeMiB(s, d)/int64(d.CapacityMiB)))
+	}
+	return percent
 }
 
 // lacksWorkspace reports whether defragmenting has ended because the disks lend it no space.
