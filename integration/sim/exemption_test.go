@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/membership/placement"
 	"clade/raid"
 	"clade/store"
 )
@@ -279,15 +280,16 @@ var finalExemptions = map[exemption]exemptionCase{
 	fullRack: predicateCase(func(b *badState, legal bool) bool {
 		warning := &report.Status{Problems: []report.Problem{{Key: "volume-9-rack", Of: "e7.9"}},
 			Notices: []report.Problem{{Key: "shards-in-one-rack", What: "would stop e7.1 to e7.3, e7.40"}}}
-		excused := func(space membership.Space, stopped ...string) bool {
-			return b.w.lacksSpaceToSpread(warning, &report.StopStatus{Volumes: stopped}, space)
+		b.mv.Data.Extents[0].Regions = 1
+		excused := func(address string, rackOfDisk2 raid.NodeID, unused placement.Disk) bool {
+			return b.w.mustShareRack(warning, address, b.mv.Data, diskSpace{1: {Machine: 1, Rack: 1},
+				2: {Machine: 2, Rack: rackOfDisk2}, 3: {Machine: 3, Rack: 3, FreeMiB: 9}, 4: unused})
 		}
-		full := membership.Space{{Rack: 1, FreeMiB: 9}, {Rack: 2}}
+		full, free := placement.Disk{Machine: 4, Rack: 4}, placement.Disk{Machine: 4, Rack: 4, FreeMiB: 1}
 		if legal {
-			return excused(full, "e7.2", "e7.9")
+			return excused("e7.2", 1, full) && excused("e7.9", 1, placement.Disk{Machine: 4, Rack: 3, FreeMiB: 9})
 		}
-		oneFullDisk := membership.Space{{Rack: 1, FreeMiB: 9}, {Rack: 1}}
-		return excused(oneFullDisk, "e7.2") || excused(full, "e7.2", "e7.4") || excused(full)
+		return excused("e7.2", 1, free) || excused("e7.4", 1, full) || excused("e7.2", 2, full)
 	}),
 	lateRollback: predicateCase(func(b *badState, legal bool) bool {
 		b.w.shape.features |= featGroup

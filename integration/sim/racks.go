@@ -111,8 +111,7 @@ func (w *world) outlivesRacks() {
 		status := report.Judge(asked.node.View(asked.now()))
 		rack := status.Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
-			if w.shape.rates[faultEmpty] > 0 ||
-				(rack != nil && w.lacksSpaceToSpread(status, rack.Stop, w.freeSpace())) {
+			if w.shape.rates[faultEmpty] > 0 || (rack != nil && w.lacksSpaceToSpread(status, rack.Stop)) {
 				continue
 			}
 			if rack == nil {
@@ -199,28 +198,49 @@ func listsVolume(text, address string) bool {
 	return false
 }
 
-// freeSpace lists the disks with the racks in which they really are.
-func (w *world) freeSpace() (space membership.Space) {
-	s := w.newestState()
+type diskSpace map[raid.DiskID]placement.Disk
+
+// spaceFor lists the disks where they really are, with the free space that a volume may use.
+func (w *world) spaceFor(v *membership.Volume) diskSpace {
+	s, space := w.newestState(), diskSpace{}
 	for _, h := range w.hosts {
-		for _, d := range s.DisksOf(h.id()) {
-			space = append(space, placement.Disk{Rack: h.rack()[0].id(), FreeMiB: freeMiB(s, s.Disk(d))})
+		for _, id := range s.DisksOf(h.id()) {
+			d := placement.Disk{Machine: h.machine()[0].id(), Rack: h.rack()[0].id()}
+			if class := v.Choice.Class; !class.Named || !class.Name.Specific() || s.Disk(id).Class == class.Name {
+				d.FreeMiB = freeMiB(s, s.Disk(id))
+			}
+			space[id] = d
 		}
 	}
 	return space
 }
 
-// lacksSpaceToSpread reports whether status warns of each volume that would stop with a rack, while
-// some rack has no space for more shards. A node without a rack counts as one.
-func (w *world) lacksSpaceToSpread(s *report.Status, stop *report.StopStatus, space membership.Space) bool {
-	warned := stop != nil && len(stop.Volumes) > 0 &&
-		!slices.ContainsFunc(stop.Volumes, func(address string) bool { return !warnsOfSharedRack(s, address) })
-	free := map[raid.NodeID]int64{}
-	for _, d := range space {
-		free[d.Rack] = max(free[d.Rack], d.FreeMiB)
+// lacksSpaceToSpread reports whether full disks explain each volume that would stop with a rack.
+func (w *world) lacksSpaceToSpread(status *report.Status, stop *report.StopStatus) bool {
+	if stop == nil || len(stop.Volumes) == 0 {
+		return false
 	}
-	full := slices.Contains(slices.Collect(maps.Values(free)), 0)
-	return w.history.exempt.when(fullRack, warned && full)
+	s := w.newestState()
+	return !slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
+		address := s.Address(v.Slot)
+		return slices.Contains(stop.Volumes, address) && !w.mustShareRack(status, address, v.Data, w.spaceFor(v))
+	})
+}
+
+// mustShareRack reports whether status warns of a volume, and one of its extents cannot be spread.
+func (w *world) mustShareRack(s *report.Status, address string, v *raid.Volume, space diskSpace) bool {
+	stuck := func(x raid.Extent) bool {
+		inRack, onMachine := map[raid.NodeID]int{}, map[raid.NodeID]int{}
+		for _, p := range x.Shards {
+			inRack[space[p.Disk].Rack]++
+			onMachine[space[p.Disk].Machine]++
+		}
+		crowded := slices.Max(slices.Collect(maps.Values(inRack))) > v.Layout.M
+		return crowded && !slices.ContainsFunc(slices.Collect(maps.Values(space)), func(d placement.Disk) bool {
+			return inRack[d.Rack] < v.Layout.M && onMachine[d.Machine] == 0 && d.FreeMiB >= int64(x.Regions)
+		})
+	}
+	return w.history.exempt.when(fullRack, warnsOfSharedRack(s, address) && slices.ContainsFunc(v.Extents, stuck))
 }
 
 // atRiskFromRot reports whether status advises against a stop only because of bad blocks, on a disk
