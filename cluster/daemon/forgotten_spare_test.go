@@ -30,10 +30,12 @@ func TestAForgottenSpareIsErasedOnlyByName(t *testing.T) {
 	n.until("the disk is refused", diskIs("refused"))
 
 	replace := disks.AddRequest{Path: path, Force: true, Replace: 3}
-	_, err := n.r.disks.Add(l.within(patience), replace)
 	var refused *refusal.Error
-	if !errors.As(err, &refused) || !strings.Contains(refused.Next, "clade recover") {
-		t.Fatalf("with --force alone: %v", err)
+	for _, request := range []disks.AddRequest{{Path: path, Force: true}, replace} {
+		_, err := n.r.disks.Add(l.within(patience), request)
+		if !errors.As(err, &refused) || !strings.Contains(refused.Next, "clade recover") {
+			t.Fatalf("%+v: %v", request, err)
+		}
 	}
 	replace.Destroy = refused.Destroy
 	n.useDisk(replace)

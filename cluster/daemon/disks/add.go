@@ -401,9 +401,8 @@ func (m *Manager) askOfOwn(ctx context.Context, p *diskformat.Device, replace ra
 	}
 	refused, err := inbox.Ask(ctx, m.opt.Inbox, func() error {
 		u := diskformat.UseOf(m.opt.Node.State(), p.Ident, p.Has)
-		if u.Disk != 0 && u.Disk == replace && !m.opt.Node.State().Disk(replace).KnownAs(p.Ident.Disk) {
-			p.Keep("to use that data, stop all nodes, and run clade recover with this disk connected")
-			return nil
+		if u.Disk != 0 && !m.opt.Node.State().Disk(u.Disk).KnownAs(p.Ident.Disk) {
+			return keepForgottenSpare(p, u.Disk, replace)
 		}
 		if u.Disk != 0 && (u.Disk == replace || (copied && m.byID[u.Disk] != nil)) {
 			p.Unneeded()
@@ -420,4 +419,16 @@ func (m *Manager) askOfOwn(ctx context.Context, p *diskformat.Device, replace ra
 		return p.Judge(u, have)
 	})
 	return cmp.Or(err, refused)
+}
+
+// keepForgottenSpare protects a disk that has replaced another, although the cluster still knows it
+// by its own number. It may hold the only current shards of that other disk.
+func keepForgottenSpare(p *diskformat.Device, known, replace raid.DiskID) error {
+	const use = "to use that data, stop all nodes, and run clade recover with this disk connected"
+	p.Keep(use)
+	if replace == known {
+		return nil
+	}
+	return refusal.New(use+"; to erase it: "+refusal.Command("disk", "replace", known, p.Path, "--force"),
+		"disk %s holds %s", p.Path, p.Holds)
 }
