@@ -82,7 +82,7 @@ var exemptionNames = [exemptionKinds]string{
 	unusedClone:          "recovery loses a clone that has answered no host",
 	rottenDisk:           "status advises against a stop after rot",
 	lateRollback:         "group rollback fences a predicted write",
-	fullRack:             "shards share a rack because another one is full",
+	fullRack:             "shards share a rack because no other disk can take one",
 	unreadOrigin:         "a salvage costs a clone's origin before it is read",
 	noWorkspace:          "disks are too full for defragmenting",
 	waitsForSpace:        "write waits for space after a salvage",

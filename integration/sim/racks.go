@@ -3,7 +3,6 @@ package sim
 import (
 	"cmp"
 	"fmt"
-	"maps"
 	"regexp"
 	"slices"
 	"strconv"
@@ -111,7 +110,7 @@ func (w *world) outlivesRacks() {
 		status := report.Judge(asked.node.View(asked.now()))
 		rack := status.Racks.Of(h.id())
 		if rack == nil || rack.Stop == nil || !rack.Stop.May {
-			if w.shape.rates[faultEmpty] > 0 || (rack != nil && w.lacksSpaceToSpread(status, rack.Stop)) {
+			if w.shape.rates[faultEmpty] > 0 || (rack != nil && w.lacksSpaceToSpread(status, rack.Stop, h.id())) {
 				continue
 			}
 			if rack == nil {
@@ -216,31 +215,42 @@ func (w *world) spaceFor(v *membership.Volume) diskSpace {
 }
 
 // lacksSpaceToSpread reports whether full disks explain each volume that would stop with a rack.
-func (w *world) lacksSpaceToSpread(status *report.Status, stop *report.StopStatus) bool {
-	if stop == nil || len(stop.Volumes) == 0 {
+func (w *world) lacksSpaceToSpread(status *report.Status, stop *report.StopStatus, rack raid.NodeID) bool {
+	if stop == nil {
 		return false
 	}
-	s := w.newestState()
-	return !slices.ContainsFunc(s.Volumes, func(v *membership.Volume) bool {
+	s, excused := w.newestState(), 0
+	for _, v := range s.Volumes {
 		address := s.Address(v.Slot)
-		return slices.Contains(stop.Volumes, address) && !w.mustShareRack(status, address, v.Data, w.spaceFor(v))
-	})
+		warned := slices.Contains(stop.Volumes, address) && warnsOfSharedRack(status, address)
+		if warned && w.mustShareRack(v.Data, rack, w.spaceFor(v)) {
+			excused++
+		}
+	}
+	return excused > 0 && excused == len(stop.Volumes)
 }
 
-// mustShareRack reports whether status warns of a volume, and one of its extents cannot be spread.
-func (w *world) mustShareRack(s *report.Status, address string, v *raid.Volume, space diskSpace) bool {
-	stuck := func(x raid.Extent) bool {
+// mustShareRack reports whether a rack has too many shards of some extents, and no disk can take
+// any of those.
+func (w *world) mustShareRack(v *raid.Volume, rack raid.NodeID, space diskSpace) bool {
+	crowded := false
+	for _, x := range v.Extents {
 		inRack, onMachine := map[raid.NodeID]int{}, map[raid.NodeID]int{}
 		for _, p := range x.Shards {
 			inRack[space[p.Disk].Rack]++
 			onMachine[space[p.Disk].Machine]++
 		}
-		crowded := slices.Max(slices.Collect(maps.Values(inRack))) > v.Layout.M
-		return crowded && !slices.ContainsFunc(slices.Collect(maps.Values(space)), func(d placement.Disk) bool {
-			return inRack[d.Rack] < v.Layout.M && onMachine[d.Machine] == 0 && d.FreeMiB >= int64(x.Regions)
-		})
+		if inRack[rack] <= v.Layout.M {
+			continue
+		}
+		crowded = true
+		for _, d := range space {
+			if inRack[d.Rack] < v.Layout.M && onMachine[d.Machine] == 0 && d.FreeMiB >= int64(x.Regions) {
+				return false
+			}
+		}
 	}
-	return w.history.exempt.when(fullRack, warnsOfSharedRack(s, address) && slices.ContainsFunc(v.Extents, stuck))
+	return w.history.exempt.when(fullRack, crowded)
 }
 
 // atRiskFromRot reports whether status advises against a stop only because of bad blocks, on a disk

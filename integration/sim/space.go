@@ -173,7 +173,14 @@ func (w *world) demandDefragmented(id raid.VolumeID) {
 // placedMiB counts the shards on a disk, without the totals by which the product decides.
 func placedMiB(s *membership.State, d raid.DiskID) (mib uint64) {
 	for _, v := range s.Volumes {
-		for _, shard := range v.Data.ShardsOn(d) {
+		shards := v.Data.ShardsOn(d)
+		if v.Growth != nil {
+			shards = append(shards, v.Growth.ShardsOn(v.Data, d)...)
+		}
+		if v.Planned != nil {
+			shards = append(shards, v.Planned.ShardsOn(v.Data, d)...)
+		}
+		for _, shard := range shards {
 			mib += uint64(shard.Regions)
 		}
 	}
