@@ -46,6 +46,15 @@ type FoundVolume struct {
 	LastSeq    raid.Seq         // the newest batch that it holds, or knows to be committed
 }
 
+// started returns the last epoch that the disk has started, or 0 below feature level 7. Each Start
+// brings an in-sync list. The fence may be higher.
+func (v *FoundVolume) started() raid.Epoch {
+	if v.InSyncList == nil {
+		return 0
+	}
+	return v.InSyncList.Epoch
+}
+
 // observed combines what the disks report about a volume, and returns which of them are undamaged.
 // Disks that the state does not know are ignored.
 func (f *Recovery) observed(s *State, id raid.VolumeID) (found raid.Found, whole raid.DiskSet) {
@@ -330,7 +339,7 @@ func (f *Recovery) restoredDisks(s *State, v *raid.Volume, found raid.Found) (da
 		switch x := &disk.Volumes[i]; {
 		case x.Fence > 0 && x.Fence < v.Member(row.ID).Since:
 			damaged = damaged.With(row.ID)
-		case x.InSyncList.Outdated(row.ID, found.InSyncList):
+		case found.InSyncList.RevealsImage(row.ID, x.started(), x.InSyncList):
 			outdated = outdated.With(row.ID)
 		}
 	}

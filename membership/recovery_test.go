@@ -299,6 +299,9 @@ func TestFatesReportEachVolumesLoss(t *testing.T) {
 		{"restored within the epoch", 1, map[byte]FoundVolume{1: {InSyncList: in(5, 1, 2)},
 			2: {InSyncList: &raid.InSyncList{Epoch: 5, No: 1<<32 | 2, In: raid.DiskSet{1, 2}}}},
 			LossData, raid.DiskSet{1}},
+		{"restored to the middle of a takeover", 1, map[byte]FoundVolume{1: {Fence: 5, InSyncList: in(4, 1, 2)},
+			2: {InSyncList: &raid.InSyncList{Epoch: 5, No: 1<<32 | 1, In: raid.DiskSet{1, 2}}}},
+			LossData, raid.DiskSet{1}},
 		{"grown since", 1, map[byte]FoundVolume{1: {Gen: 99}, 2: {}, 3: {}}, LossGrowth, nil},
 		{"created since", 9, map[byte]FoundVolume{1: {Shards: 1}}, LossVolume, nil},
 	} {

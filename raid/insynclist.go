@@ -75,6 +75,15 @@ func (r *InSyncList) Outdated(d DiskID, newest *InSyncList) bool {
 		newest.Steps() >= r.Steps()+2 && !rule.Off("OLD_COPY")
 }
 
+// RevealsImage reports whether r, the newest list, shows that disk d was restored from an image.
+// The disk holds the list own, and has last started the epoch start. All disks that a list with a
+// step names have started its epoch. Their fences do not reveal the loss of that epoch if Raft was
+// restored too, or if the image was taken during the takeover.
+func (r *InSyncList) RevealsImage(d DiskID, start Epoch, own *InSyncList) bool {
+	lostEpoch := r != nil && r.Steps() > 0 && r.In.Has(d) && start < r.Epoch
+	return (lostEpoch && !rule.Off("OLD_EPOCH")) || own.Outdated(d, r)
+}
+
 // Forgotten reports whether disk d was in sync at the start of an epoch that Raft does not know;
 // since is the last epoch in which Raft listed the disk. The number of the forgotten epoch may have
 // been reused, and its writes may have changed any region of the disk. Only the first list of an

@@ -367,12 +367,9 @@ func liars(v *raid.Volume, in []diskReport, c0 raid.Seq) raid.DiskSet {
 	return out
 }
 
-// outdated reports whether the newest list shows that a disk was restored from an old image. All
-// disks that a list with a step names have started its epoch. Their fences do not reveal the loss
-// of that epoch if Raft was restored too.
+// outdated reports whether the newest list shows that a disk was restored from an old image.
 func (r diskReport) outdated(newest *raid.InSyncList) bool {
-	lostEpoch := newest != nil && newest.Steps() > 0 && newest.In.Has(r.disk) && r.rep.Start < newest.Epoch
-	return (lostEpoch && !rule.Off("OLD_EPOCH")) || r.rep.InSyncList.Outdated(r.disk, newest)
+	return newest.RevealsImage(r.disk, r.rep.Start, r.rep.InSyncList)
 }
 
 func lacksCommitted(v *raid.Volume, in []diskReport, r diskReport, c0 raid.Seq) bool {
