@@ -26,11 +26,14 @@ var usualPercent = map[exemption]float64{
 	noWorkspace:    20,
 }
 
+// restorePercent replaces usualPercent for seeds with restores, most of which may fork.
+var restorePercent = map[exemption]float64{remadeVolume: 30, untrustedDisk: 35, twoHistories: 80}
+
 // excessiveExemptions describes the exemptions that too many runs have used. Any change to the
 // product gives the seeds new histories, so an excess counts only if chance cannot explain it.
-func (total *totals) excessiveExemptions() (excesses []string) {
+func (total *totals) excessiveExemptions(bounds map[exemption]float64) (excesses []string) {
 	for e := range exemptionKinds {
-		runs, percent := total.exemptRuns[e], cmp.Or(usualPercent[e], rarePercent)
+		runs, percent := total.exemptRuns[e], cmp.Or(bounds[e], rarePercent)
 		if chanceOfAtLeast(runs, total.seeds, percent/100) < 1e-6 {
 			excesses = append(excesses, fmt.Sprintf("%d of %d runs use the exemption %q, whose bound is %g%%",
 				runs, total.seeds, exemptionNames[e], percent))
@@ -41,10 +44,11 @@ func (total *totals) excessiveExemptions() (excesses []string) {
 
 func (total *totals) checkExemptions(t *testing.T) {
 	t.Helper()
-	if flaggedFeatures() != 0 || *stepFlag != 1 {
+	bounds := map[featureSet]map[exemption]float64{0: usualPercent, featRestore: restorePercent}[flaggedFeatures()]
+	if bounds == nil || *stepFlag != 1 {
 		return // these runs are no random sample
 	}
-	for _, excess := range total.excessiveExemptions() {
+	for _, excess := range total.excessiveExemptions(bounds) {
 		t.Error(excess)
 	}
 }
@@ -67,7 +71,7 @@ func TestEveryExemptionHasABound(t *testing.T) {
 			r.exempt.when(e, i < runs)
 			total.add(r)
 		}
-		return len(total.excessiveExemptions()) > 0
+		return len(total.excessiveExemptions(usualPercent)) > 0
 	}
 	for e := range exemptionKinds {
 		if !excessive(e, 180, 200) || excessive(e, 4, 4) {
