@@ -61,6 +61,7 @@ A filter on the switches' ports drops the frames, so netem is not needed.`,
 	cfg.Spec.HardwareFlags(f)
 	f.Float64Var(&cfg.Loss, "loss", 1, "percentage of frames to drop")
 	f.IntVar(&cfg.Busy, "busy", runtime.NumCPU(), "number of busy processes")
+	f.Lookup("busy").DefValue = "one per CPU" // the generated manual must not depend on the machine
 	f.Uint64Var(&cfg.Seed, "seed", 0, "seed of the load (default: random)")
 	f.StringVar(&cfg.KeepDir, "keep", "", "keep logs and results in this directory (default: only after a violation, "+
 		"in a temporary directory)")
