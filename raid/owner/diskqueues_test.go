@@ -77,7 +77,6 @@ func readsLeaveTheOnlyLongQueue(t testing.TB) {
 	var all []func() bool
 	for i := range 90 {
 		all = append(all, w.startRead(i%2*2*BlocksPerRegion+i/2*7))
-		tr.pass(ms)
 	}
 	tr.pass(2 * second)
 	for i, answered := range all {

@@ -281,6 +281,7 @@ func (h *rewindHistory) disaster() (outcome string) {
 		h.budget[d] = 1 + h.rng.IntN(2)
 	}
 	h.until("the volume is rewound", func() bool { return h.v.Active })
+	h.mustDistrustStaleDisks()
 	end := h.w.o.Committed()
 	if clear(h.budget); h.rng.IntN(2) == 0 {
 		h.takeover()

@@ -46,6 +46,24 @@ func onlyAKeepsTwo(t testing.TB, tr *trace, o *tracedOwner) *tracedOwner {
 	return n
 }
 
+// mustVoidEpochOf checks the history itself, because a disk's discarded commit point also causes a
+// full resync, which would hide the mistake.
+func (tr *trace) mustVoidEpochOf(d DiskID) {
+	if epoch := tr.disk(d).Fence(); !Void(tr.v.Hist, epoch) {
+		tr.t.Fatalf("the forgotten epoch %d counts in %v", epoch, tr.v.Hist)
+	}
+}
+
+// mustDistrustStaleDisks checks that Raft demands their full resync, whatever they notice
+// themselves.
+func (tr *trace) mustDistrustStaleDisks() {
+	for _, m := range tr.v.Members {
+		if !m.InSync && m.Stale != 0 {
+			tr.t.Fatalf("disk %d counts as complete up to batch %d", m.Disk, m.Stale)
+		}
+	}
+}
+
 // aForgottenWriteIsDiscarded tests VOID. A failover keeps write 2, which only A applies. Raft
 // forgets that failover while A is down, so the write is void. The volume continues on B and C,
 // which have no record that A's region 0 has changed.
@@ -54,6 +72,7 @@ func aForgottenWriteIsDiscarded(t testing.TB) {
 	onlyAKeepsTwo(t, tr, o)
 	n := tr.forget(0, diskA)
 	tr.serves(n)
+	tr.mustVoidEpochOf(diskA)
 	for i := range 4 {
 		n.write(2*BlocksPerRegion+i, 3) // in region 1
 	}
@@ -111,6 +130,7 @@ func lastForgottenEpochIsVoid(t testing.TB) {
 	tr.set(v)
 	n = tr.takeover()
 	tr.serves(n)
+	tr.mustVoidEpochOf(diskA)
 	for i := range 4 {
 		n.write(2*BlocksPerRegion+i, 3) // in region 1
 	}

@@ -166,6 +166,7 @@ func aDiscardedNewerDiskIsResynced(t testing.TB) {
 	tr.accepted = true
 	n := tr.forget(0, diskA)
 	tr.until("B serves", func() bool { return n.o.State() == OwnerActive && n.o.Admitting() })
+	tr.mustDistrustStaleDisks()
 	tr.want = map[int]byte{0: 1, 1: 0}
 	n.mustRead(0, 1)
 	for i := range 4 {
