@@ -56,6 +56,10 @@ func (s OwnerState) String() string {
 	return "invalid"
 }
 
+// ReportsDamage ends the reason of a suspension whose disk is present, but has lost data. Owners of
+// earlier releases use the same words.
+const ReportsDamage = "it reports damage"
+
 // OwnerStatus is a snapshot for people and tests.
 type OwnerStatus struct {
 	State     OwnerState

@@ -225,3 +225,35 @@ func TestAFloorIsProposedAfterAPeriodAndOnlyAfterTheUpgrade(t *testing.T) {
 		}
 	}
 }
+
+// Such an image looks like a disk that has lost its journal, so the running owner cannot date it.
+func TestTheAdviceForAnImageFromBeforeTheFirstWrite(t *testing.T) {
+	m := &imagedMirror{lab: runningLab(t, 3, 3)}
+	m.vol = m.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 4 << 20, Disks: raid.DiskSet{2},
+		Layout: raid.Layout{K: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}).Volume
+	m.pass(second)
+	m.moveTo(m.vol, 1, 1)
+	at := volumeAt{2, m.vol}
+	image := m.box(2).volumes[at].Copy()
+	m.host = m.station(1)
+	m.host.fill(0, 1, 2)
+	startWith := func(disk *raidtest.Disk) {
+		m.stopNodes(2)
+		m.box(2).volumes[at] = disk
+		m.box(2).start(true)
+		m.pass(3 * second)
+	}
+	current := m.box(2).volumes[at]
+	startWith(image)
+	m.until("status gives the advice", func() bool {
+		return slices.ContainsFunc(m.box(3).status().Problems, func(p report.Problem) bool {
+			return strings.Contains(p.Do, "put the current one back, then restart n1")
+		})
+	})
+
+	startWith(current)
+	m.stopNodes(1)
+	m.box(1).start(true)
+	m.host.shut()
+	m.host.reads(1, 2)
+}

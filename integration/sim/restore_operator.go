@@ -10,6 +10,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid"
 	"clade/raid/owner"
 )
 
@@ -99,7 +100,9 @@ func (r *restorer) withoutCopy() (_ *ledger, why string) {
 		return nil, ""
 	}
 	for i, v := range report.Judge(leader.node.View(leader.now())).Volumes {
-		if l := r.ledgers[i]; v.WentBack == nil && !l.forced && strings.HasPrefix(v.Suspended, owner.TooFewIntact) {
+		damaged := strings.HasPrefix(v.Suspended, owner.TooFewIntact) ||
+			strings.HasSuffix(v.Suspended, raid.ReportsDamage)
+		if l := r.ledgers[i]; v.WentBack == nil && !l.forced && damaged {
 			return l, v.Suspended
 		}
 	}

@@ -296,7 +296,7 @@ func (o *Owner) startedReply(x *disk, r *raid.DiskReply) {
 	o.queue.dirty = true
 	x.credit.repay(r.Commit) // it can apply records up to there, and free their space
 	if x.damaged && (x.inW || x.inSync) {
-		o.dropDisk(x, dropDamaged, "it reports damage")
+		o.dropDisk(x, dropDamaged, raid.ReportsDamage)
 		return
 	}
 	again, fits := x.resume(r.EndSeq, o.now, &o.forming)

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize"
 
@@ -51,6 +52,11 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	case "suspended":
 		do := "bring that disk back; hosts can then use the volume again"
 		force := s.forceHint(v)
+		if strings.HasSuffix(v.Suspended, raid.ReportsDamage) { // an image from before its first write looks blank
+			do = "if that disk was restored from an image, put the current one back, then restart " + v.OwnerName
+			force = "its data is lost permanently, to continue with what is left: clade disk detach DISK, then " +
+				refusal.Command("volume", "force", v.Address)
+		}
 		if f := v.Forcing; f != nil && f.Resyncing {
 			do = "nothing: it accepts writes again when enough disks have been resynced"
 			force = ""
