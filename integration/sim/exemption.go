@@ -50,6 +50,7 @@ const (
 	twoHistories
 	replacedEvidence
 	remadeImage
+	supersededEvidence
 	exemptionKinds
 )
 
@@ -93,6 +94,7 @@ var exemptionNames = [exemptionKinds]string{
 	twoHistories:         "only ledgers judge a restore that may have forked",
 	replacedEvidence:     "a spare has replaced a disk with newer writes",
 	remadeImage:          "restored disk repeats a migration that has ended",
+	supersededEvidence:   "newer writes are on a node that refuses to start",
 }
 
 // exemptions counts how often each exemption has applied.

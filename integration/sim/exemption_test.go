@@ -192,6 +192,12 @@ var finalExemptions = map[exemption]exemptionCase{
 		s := &membership.State{Disks: []membership.Disk{{ID: 1, UUID: diskUUID(choose(legal, 2, 1)), AttachGen: 2}}}
 		return b.w.replacedWhileDown(s, &hostDisk{id: 1, uuid: diskUUID(1), gen: 1})
 	}),
+	supersededEvidence: predicateCase(func(b *badState, legal bool) bool {
+		b.w.shape.features |= featRestore
+		h := b.d.hd.h
+		node := membership.Node{ID: h.id(), Successor: choose[raid.NodeID](legal, 4, 0)}
+		return h.staysDown(&membership.Backup{State: &membership.State{Nodes: []membership.Node{node}}})
+	}),
 	twoHistories: {"has lost write", func(t *testing.T, legal bool) (string, *exemptions) {
 		r := restoreStory(t, 2, 1, 1, func(hosts []*host) restorePlan {
 			if !legal {

@@ -357,7 +357,8 @@ func (r *restorer) admitEvidence(h *host) {
 	s := cmp.Or(r.w.newestState(), &membership.State{})
 	for _, l := range r.ledgers {
 		for _, d := range h.disks {
-			if f := l.fork; f != nil && f.known[d] > f.commit && !r.w.replacedWhileDown(s, d) {
+			f := l.fork
+			if f != nil && f.known[d] > f.commit && !r.w.replacedWhileDown(s, d) && !h.staysDown(h.newestCopy()) {
 				f.commit = f.known[d]
 			}
 		}
@@ -369,6 +370,12 @@ func (r *restorer) admitEvidence(h *host) {
 func (w *world) replacedWhileDown(s *membership.State, d *hostDisk) bool {
 	row := s.Disk(d.id)
 	return w.history.exempt.when(replacedEvidence, row != nil && row.UUID != d.uuid && row.AttachGen > d.gen)
+}
+
+// staysDown reports whether a node's disks say that it has a successor. It then refuses to start,
+// so no running node can reach the writes on these disks. The manual states that limit.
+func (h *host) staysDown(onDisks *membership.Backup) bool {
+	return h.w.history.exempt.when(supersededEvidence, onDisks != nil && h.replacedIn(onDisks.State))
 }
 
 func (r *restorer) losesLog(h *host) bool {
