@@ -34,6 +34,23 @@ type Debian struct {
 	Disk string // path of its disk, of which each guest gets a copy
 }
 
+// debianArgs is the kernel command line. On a busy host an emulated timer may fire late, which the
+// kernel would treat as a defect. Side-channel mitigations slow an emulated CPU down.
+const debianArgs = "root=/dev/vda rw net.ifnames=0 console=ttyS0 panic=-1 loglevel=5 " +
+	"systemd.show_status=false no_timer_check mitigations=off"
+
+// LeanArgs returns a kernel command line that saves emulated CPU time. Without address space
+// randomization, QEMU translates a library once for all processes.
+func LeanArgs(emulatedClock string) string {
+	args := debianArgs + " norandmaps no5lvl cryptomgr.notests init_on_alloc=0 lsm=capability modules_load=virtio_net"
+	if accelerators() == "tcg" {
+		args += emulatedClock
+	}
+	// The script in the initramfs would run udev a first time.
+	return args + ` rdinit=/bin/sh -- -c "/sbin/modprobe -a virtio_pci virtio_blk crc32c_generic ext4; ` +
+		`mount -t devtmpfs dev /dev; mount -t ext4 /dev/vda /root; exec run-init /root /sbin/init"`
+}
+
 // debianFiles are what a Debian guest has besides what its packages bring.
 var debianFiles = map[string]string{
 	"etc/systemd/system/agent.service": agentUnit,

@@ -41,10 +41,6 @@ func (s *site) install(packages ...string) *installed {
 	return i
 }
 
-// debianArgs is the kernel command line. On a busy host an emulated timer may fire late, which the
-// kernel would treat as a defect. Side-channel mitigations slow an emulated CPU down.
-const debianArgs = "root=/dev/vda rw net.ifnames=0 console=ttyS0 panic=-1 loglevel=5 systemd.show_status=false no_timer_check mitigations=off"
-
 // on starts the system if it is off.
 func (i *installed) on() {
 	i.t.Helper()

@@ -348,6 +348,9 @@ func measured(r *result, err error) (*Measure, error) {
 	return r.Measure, nil
 }
 
+// Off returns a channel that is closed once the machine has powered off.
+func (m *Machine) Off() <-chan struct{} { return m.exit }
+
 // Freeze stops the machine between two instructions, as a hypervisor may, until Thaw. It does not know, but that time has passed.
 func (m *Machine) Freeze() error { return m.signal(syscall.SIGSTOP) }
 

@@ -21,18 +21,6 @@ import (
 // periodic, because one-shot timers would fire early.
 const slowClock = " tsc=reliable tsc_early_khz=8000000 nohz=off highres=off"
 
-// leanArgs returns a kernel command line that saves emulated CPU time. Without address space
-// randomization, QEMU translates a library once for all processes.
-func leanArgs(emulatedClock string) string {
-	args := debianArgs + " norandmaps no5lvl cryptomgr.notests init_on_alloc=0 lsm=capability modules_load=virtio_net"
-	if accelerators() == "tcg" {
-		args += emulatedClock
-	}
-	// The script in the initramfs would run udev a first time.
-	return args + ` rdinit=/bin/sh -- -c "/sbin/modprobe -a virtio_pci virtio_blk crc32c_generic ext4; ` +
-		`mount -t devtmpfs dev /dev; mount -t ext4 /dev/vda /root; exec run-init /root /sbin/init"`
-}
-
 // convergedSite has three Debian guests. Each is a node under the packaged unit, and a host.
 type convergedSite struct {
 	t        *testing.T
@@ -59,7 +47,7 @@ func newConvergedSite(t *testing.T, transport string) *convergedSite {
 		must(t, system.CopyTo(ctx, root, filepath.Join(cacheDir(t), "agent")))
 		s.specs = append(s.specs, Spec{Image: &system.Image, Dir: dir, Name: name, Space: space, MiB: 1024,
 			Nics: []Nic{{"lan", 9000}}, Disk: "cache=unsafe,file=" + root, Disks: []string{data},
-			Append: leanArgs(slowClock)})
+			Append: LeanArgs(slowClock)})
 	}
 	program := built(t)
 	s.together([]int{0, 1, 2}, func(i int) error {

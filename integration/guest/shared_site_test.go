@@ -186,7 +186,7 @@ func hostClock() string {
 
 // powerOn boots the hosts into a systemd target.
 func (s *sharedSite) powerOn(target string, hosts ...*sharedHost) {
-	args := fmt.Sprintf("systemd.unit=%s.target %s %s", target, fewerKernelTasks, leanArgs(hostClock()))
+	args := fmt.Sprintf("systemd.unit=%s.target %s %s", target, fewerKernelTasks, LeanArgs(hostClock()))
 	s.parallel(hosts, func(h *sharedHost) (err error) {
 		h.m, err = Boot(within(s.t, 20*time.Minute), Spec{Image: &h.system.Image, Dir: h.dir, Name: h.name,
 			Space: s.lab.RouterNamespace(), Nics: []Nic{{lab.HostBridge, 9000}, {sharedSANBridge, 9000}},

@@ -1,6 +1,7 @@
 package kubernetes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -109,10 +110,12 @@ func claim(name, mode string) string {
 
 // workload is a pod with one claim at /data.
 type workload struct {
-	name, claim string
-	host        string // default: any
-	block       bool
-	script      string // default: none
+	name, claim  string
+	host         string // default: any
+	block        bool
+	script       string // default: none
+	image        string // default: BusyBox
+	graceSeconds int    // default: 1
 }
 
 func (w workload) manifest() string {
@@ -124,8 +127,9 @@ func (w workload) manifest() string {
 		selector = "kubernetes.io/hostname: " + w.host
 	}
 	return fmt.Sprintf(`{apiVersion: v1, kind: Pod, metadata: {name: %s}, spec: {
-  nodeSelector: {%s}, restartPolicy: Never, terminationGracePeriodSeconds: 1,
+  nodeSelector: {%s}, restartPolicy: Never, terminationGracePeriodSeconds: %d,
   volumes: [{name: data, persistentVolumeClaim: {claimName: %s}}],
-  containers: [{name: main, image: "clade.test/busybox:1.36.1-1", command: [sh, -ec, %q], %s}]}}`,
-		w.name, selector, w.claim, w.script+"\nexec sleep inf", use)
+  containers: [{name: main, image: "clade.test/%s", command: [sh, -ec, %q], %s}]}}`,
+		w.name, selector, max(w.graceSeconds, 1), w.claim, cmp.Or(w.image, "busybox:1.36.1-1"),
+		w.script+"\nexec sleep inf", use)
 }

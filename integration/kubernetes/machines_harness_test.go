@@ -31,7 +31,10 @@ func newMachines(t *testing.T) *machines {
 		}
 		m.sh("k delete pvc --all")
 		m.await(`[ -z "$(kubectl get pv -o name)" ]`)
-		m.sh("helm uninstall --ignore-not-found clade -n clade; kubectl delete namespace clade")
+		m.sh("helm uninstall --ignore-not-found clade -n clade")
+		// If a namespace still has pods, Kubernetes looks again only after half their grace period.
+		m.await(`[ -z "$(k get -o name ` + nodePods + `)" ]`)
+		m.sh("kubectl delete namespace clade")
 		for _, host := range []string{"h1", "h2", "h3", "h4"} {
 			m.erase(host, "a", "b")
 		}

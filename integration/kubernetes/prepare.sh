@@ -58,6 +58,10 @@ step driver "$(checksum "$package"/{csi-image.sh,csi/Dockerfile})"
 if [[ TestMachinesServeAnEncryptedPod =~ $pattern ]]; then
 	go run -C "$here" ./guestimage "${cache%/*}/clade-guest" >guest.json
 fi
+if [[ TestMachinesShutDownTogether =~ $pattern ]]; then
+	go run -C "$here" ./guestimage -systemd "${cache%/*}/clade-guest" >systemd-guest.json
+	CGO_ENABLED=0 go build -C "$here" -o "$cache/agent" ../guest/agent
+fi
 rm -rf previous
 if [[ TestMachinesUpgradeFromTheLastRelease =~ $pattern ]]; then
 	mkdir previous && go run -C "$here" ./previous "$cache/previous"

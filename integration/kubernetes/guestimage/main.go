@@ -5,6 +5,7 @@ package main
 import (
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 
@@ -12,8 +13,9 @@ import (
 )
 
 func main() {
-	features := guest.Features{Kernel: guest.Linux612, LUKS: true, Pods: true} // the plugin must load nvme-tcp
-	image, err := guest.BuildImage(context.Background(), os.Args[1], features)
+	systemd := flag.Bool("systemd", false, "install Debian on a disk, instead of building an initramfs")
+	flag.Parse()
+	image, err := build(context.Background(), flag.Arg(0), *systemd)
 	if err == nil {
 		err = json.NewEncoder(os.Stdout).Encode(image)
 	}
@@ -21,4 +23,15 @@ func main() {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
+}
+
+func build(ctx context.Context, cache string, systemd bool) (any, error) {
+	if err := os.MkdirAll(cache, 0o750); err != nil {
+		return nil, err
+	}
+	if systemd {
+		return guest.BuildDebian(ctx, cache)
+	}
+	features := guest.Features{Kernel: guest.Linux612, LUKS: true, Pods: true} // the plugin must load nvme-tcp
+	return guest.BuildImage(ctx, cache, features)
 }
