@@ -53,8 +53,9 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		do := "bring that disk back; hosts can then use the volume again"
 		force := s.forceHint(v)
 		if strings.HasSuffix(v.Suspended, raid.ReportsDamage) { // an image from before its first write looks blank
-			do = "if that disk was restored from an image, put the current one back, then restart " + v.OwnerName
-			force = "its data is lost permanently, to continue with what is left: clade disk detach DISK, then " +
+			do = "bring back the volume's missing disks, if any. If the damaged disk was restored from an image, " +
+				"put the current one back, then restart " + v.OwnerName
+			force = "neither is possible, to continue with what is left: clade disk detach DISK, then " +
 				refusal.Command("volume", "force", v.Address)
 		}
 		if f := v.Forcing; f != nil && f.Resyncing {
