@@ -336,7 +336,7 @@ func (r *restorer) fork() {
 func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
 	nowNs := r.w.sched.nowNs
 	f := &ledgerFork{imageNs: r.images[0].takenNs, restoredNs: nowNs, keptFromNs: nowNs, metNs: forever,
-		known: map[*hostDisk]raid.Seq{}}
+		known: map[*hostDisk]raid.Seq{}, unreached: map[*host]raid.Seq{}}
 	for _, h := range r.w.hosts {
 		for _, d := range h.disks {
 			f.known[d] = d.durableCommit(vol)
@@ -357,10 +357,22 @@ func (r *restorer) admitEvidence(h *host) {
 	s := cmp.Or(r.w.newestState(), &membership.State{})
 	for _, l := range r.ledgers {
 		for _, d := range h.disks {
-			f := l.fork
-			if f != nil && f.known[d] > f.commit && !r.w.replacedWhileDown(s, d) && !h.staysDown(h.newestCopy()) {
+			switch f := l.fork; {
+			case f == nil || f.known[d] <= f.commit || r.w.replacedWhileDown(s, d):
+			case h.staysDown(h.newestCopy()):
+				f.unreached[h] = max(f.unreached[h], f.known[d])
+			default:
 				f.commit = f.known[d]
 			}
+		}
+	}
+}
+
+// admitLateEvidence counts the commit points of a machine whose node has refused to start.
+func (r *restorer) admitLateEvidence(h *host) {
+	for _, l := range r.ledgers {
+		if f := l.fork; f != nil {
+			f.commit = max(f.commit, f.unreached[h])
 		}
 	}
 }

@@ -36,6 +36,7 @@ type ledgerFork struct {
 	commit     raid.Seq
 	recordedNs int64
 	known      map[*hostDisk]raid.Seq // each disk's commit point; it counts once its machine starts
+	unreached  map[*host]raid.Seq     // these count once the machine rejoins, or takes part in a recovery
 
 	keptFromNs int64 // no operator has discarded the writes that were sent since
 }
@@ -59,6 +60,7 @@ func (l *ledger) required(e *ledgerEntry) bool {
 // discardOriginal notes that an operator gives up the writes between the images and the restore.
 func (l *ledger) discardOriginal() {
 	l.fork.commit, l.fork.recordedNs = 0, 0
+	clear(l.fork.unreached)
 	l.intact = false
 }
 

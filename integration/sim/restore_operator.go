@@ -78,6 +78,8 @@ func (r *restorer) repair() bool {
 			possible = r.recoverCluster()
 		case obsolete >= 0:
 			r.reinstall(w.hosts[obsolete])
+			w.sleep(meetNs)
+			r.admitLateEvidence(w.hosts[obsolete])
 		default:
 			possible = r.forceVolumes(leader)
 		}
@@ -85,28 +87,29 @@ func (r *restorer) repair() bool {
 			return false
 		}
 	}
-	if l, why := r.withoutCopy(); l != nil {
-		return r.giveUp(l, why)
+	if r.giveUpDamaged() {
+		return false
 	}
 	r.awaitHealth()
 	return true
 }
 
-// withoutCopy returns a volume that the images lack, or hold only on disks that are marked as
+// giveUpDamaged gives up the volumes that the images lack, or hold only on disks that are marked as
 // damaged. One for which a preview has promised a copy does not count.
-func (r *restorer) withoutCopy() (_ *ledger, why string) {
+func (r *restorer) giveUpDamaged() (found bool) {
 	leader := r.w.findProcess(func(p *process) bool { return p.node.Group().IsLeader() })
 	if leader == nil {
-		return nil, ""
+		return false
 	}
 	for i, v := range report.Judge(leader.node.View(leader.now())).Volumes {
 		damaged := strings.HasPrefix(v.Suspended, owner.TooFewIntact) ||
 			strings.HasSuffix(v.Suspended, raid.ReportsDamage)
 		if l := r.ledgers[i]; v.WentBack == nil && !l.forced && damaged {
-			return l, v.Suspended
+			r.giveUp(l, v.Suspended)
+			found = true
 		}
 	}
-	return nil, ""
+	return found
 }
 
 func (w *world) findProcess(matches func(*process) bool) *process {
@@ -189,6 +192,7 @@ func (r *restorer) recoverCluster() (possible bool) {
 	r.decide("cluster recovered")
 	for _, h := range w.hosts {
 		h.halt(true)
+		r.admitLateEvidence(h)
 	}
 	for _, first := range r.rnd.Perm(len(w.hosts)) {
 		machines := slices.Concat(w.hosts[first:], w.hosts[:first])
