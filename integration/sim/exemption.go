@@ -51,6 +51,7 @@ const (
 	replacedEvidence
 	remadeImage
 	supersededEvidence
+	staleImage
 	exemptionKinds
 )
 
@@ -95,6 +96,7 @@ var exemptionNames = [exemptionKinds]string{
 	replacedEvidence:     "a spare has replaced a disk with newer writes",
 	remadeImage:          "restored disk repeats a migration that has ended",
 	supersededEvidence:   "newer writes are on a node that refuses to start",
+	staleImage:           "image of a stale disk lacks earlier writes",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -20,6 +20,7 @@ type diskImage struct {
 	of       *hostDisk
 	identity store.Identity
 	contents *disktest.Device
+	staleAt  map[raid.VolumeID]raid.Seq // it may lack the later batches of these volumes
 }
 
 // takeImage copies a host's system disk and all its data disks. The host may be running.
@@ -30,7 +31,7 @@ func (h *host) takeImage() *machineImage {
 	for _, d := range h.disks {
 		contents := d.dev.Clone(h.w.rnd.Uint64())
 		contents.Crash()
-		image.disks = append(image.disks, diskImage{d, d.identity(), contents})
+		image.disks = append(image.disks, diskImage{d, d.identity(), contents, d.staleVolumes()})
 	}
 	return image
 }
@@ -74,4 +75,15 @@ func (d *hostDisk) durableCommit(vol raid.VolumeID) raid.Seq {
 		return 0
 	}
 	return views[i].Commit
+}
+
+// staleVolumes returns the commit points at which volumes have continued without a disk.
+func (d *hostDisk) staleVolumes() map[raid.VolumeID]raid.Seq {
+	stale := map[raid.VolumeID]raid.Seq{}
+	for _, v := range d.h.w.checks.latest {
+		if m := v.Data.Member(d.id); m != nil && !m.InSync {
+			stale[v.ID()] = m.Stale
+		}
+	}
+	return stale
 }

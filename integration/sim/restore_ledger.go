@@ -28,7 +28,8 @@ type ledger struct {
 
 // ledgerFork divides the writes at a restore that may have lost some.
 type ledgerFork struct {
-	imageNs    int64 // of the oldest image: both histories have the writes before it
+	imageNs    int64      // of the oldest image: both histories have the writes before it
+	staleAt    []raid.Seq // except for those after these batches, which stale disks had missed
 	restoredNs int64
 	metNs      int64 // from then on, the nodes can reach all evidence
 
@@ -46,7 +47,7 @@ func (l *ledger) required(e *ledgerEntry) bool {
 	switch f := l.fork; {
 	case e.ackedNs == forever:
 		return false
-	case f == nil || e.ackedNs < f.imageNs:
+	case f == nil || (e.ackedNs < f.imageNs && !l.missedByImage(e)):
 		return true
 	case l.w.sched.nowNs < f.metNs:
 		return false
@@ -55,6 +56,12 @@ func (l *ledger) required(e *ledgerEntry) bool {
 	default:
 		return e.sentNs > f.keptFromNs
 	}
+}
+
+// missedByImage reports whether a restored disk was stale when a write was acknowledged, and still
+// when its image was taken. The write then counts like one that followed the image.
+func (l *ledger) missedByImage(e *ledgerEntry) bool {
+	return l.w.history.exempt.when(staleImage, len(l.fork.staleAt) > 0 && e.commit > slices.Min(l.fork.staleAt))
 }
 
 // discardOriginal notes that an operator gives up the writes between the images and the restore.
