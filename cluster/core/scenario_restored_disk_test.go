@@ -257,3 +257,25 @@ func TestTheAdviceForAnImageFromBeforeTheFirstWrite(t *testing.T) {
 	m.host.shut()
 	m.host.reads(1, 2)
 }
+
+// The image is only seconds old, but its disk had been stale for much longer.
+func TestAnImageOfAStaleDiskWaitsForItsMirror(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		m := newImagedMirror(t, false)
+		m.stopNodes(2)
+		m.host.fill(0, 4, 3)
+		m.host.shut()
+		m.pass(15 * second)
+		if failover {
+			m.stopNodes(1)
+			m.box(1).start(true)
+		}
+		m.image = m.box(2).volumes[volumeAt{2, m.vol}].Copy()
+		m.box(2).start(true)
+		m.until("the disk is resynced", func() bool { return len(m.data().InSync()) == 2 })
+		m.restore()
+		m.expectStopped("is not served", "")
+		m.box(1).start(true)
+		m.expectOnEachDisk(3, 3, 3, 3)
+	}
+}

@@ -199,14 +199,14 @@ var finalExemptions = map[exemption]exemptionCase{
 		return h.staysDown(&membership.Backup{State: &membership.State{Nodes: []membership.Node{node}}})
 	}),
 	staleImage: predicateCase(func(b *badState, legal bool) bool {
-		excused := func(commit raid.Seq, metNs int64) bool {
+		excused := func(commit raid.Seq, ackedNs, metNs int64) bool {
 			fork := &ledgerFork{imageNs: 2, staleAt: []raid.Seq{4}, restoredNs: 3, metNs: metNs, commit: 9}
-			return !(&ledger{w: b.w, fork: fork}).required(&ledgerEntry{ackedNs: 1, commit: commit})
+			return !(&ledger{w: b.w, fork: fork}).required(&ledgerEntry{ackedNs: ackedNs, commit: commit})
 		}
 		if legal {
-			return excused(5, forever)
+			return excused(5, 1, forever)
 		}
-		return excused(4, forever) || excused(5, 0)
+		return excused(4, 1, forever) || excused(5, 0, forever) || excused(5, 1, 0)
 	}),
 	twoHistories: {"has lost write", func(t *testing.T, legal bool) (string, *exemptions) {
 		r := restoreStory(t, 2, 1, 1, func(hosts []*host) restorePlan {

@@ -337,13 +337,7 @@ func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
 	nowNs := r.w.sched.nowNs
 	f := &ledgerFork{imageNs: r.images[0].takenNs, restoredNs: nowNs, keptFromNs: nowNs, metNs: forever,
 		known: map[*hostDisk]raid.Seq{}, unreached: map[*host]raid.Seq{}}
-	for _, image := range r.images {
-		for _, d := range image.disks {
-			if seq, stale := d.staleAt[vol]; stale {
-				f.staleAt = append(f.staleAt, seq)
-			}
-		}
-	}
+	f.staleAt, f.recentNs = r.servableStaleImages(vol), r.failedNs-recordedNs
 	for _, h := range r.w.hosts {
 		for _, d := range h.disks {
 			f.known[d] = d.durableCommit(vol)

@@ -30,6 +30,7 @@ type ledger struct {
 type ledgerFork struct {
 	imageNs    int64      // of the oldest image: both histories have the writes before it
 	staleAt    []raid.Seq // except for those after these batches, which stale disks had missed
+	recentNs   int64      // floors reveal an image that lacks an earlier write
 	restoredNs int64
 	metNs      int64 // from then on, the nodes can reach all evidence
 
@@ -61,7 +62,8 @@ func (l *ledger) required(e *ledgerEntry) bool {
 // missedByImage reports whether a restored disk was stale when a write was acknowledged, and still
 // when its image was taken. The write then counts like one that followed the image.
 func (l *ledger) missedByImage(e *ledgerEntry) bool {
-	return l.w.history.exempt.when(staleImage, len(l.fork.staleAt) > 0 && e.commit > slices.Min(l.fork.staleAt))
+	missed := len(l.fork.staleAt) > 0 && e.commit > slices.Min(l.fork.staleAt)
+	return l.w.history.exempt.when(staleImage, missed && e.ackedNs > l.fork.recentNs)
 }
 
 // discardOriginal notes that an operator gives up the writes between the images and the restore.
