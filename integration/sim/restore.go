@@ -117,8 +117,8 @@ type restorer struct {
 	recovery *recovery
 	ledgers  []*ledger
 	images   []*machineImage
-	failedNs int64              // when the outage began
-	original membership.History // at that time
+	failedNs int64             // when the outage began
+	original *membership.State // at that time
 
 	unattended bool // the restore must need no decision about data
 }
@@ -243,7 +243,7 @@ func (r *restorer) harmless() bool {
 	// Together with the restored node, one that lacks an entry may be a majority that forgets it.
 	lagging := r.losesLog(r.restored[0]) && slices.ContainsFunc(r.w.hosts, func(h *host) bool {
 		last, _ := h.log.LastIndex()
-		return !r.restores(h) && last < r.original.Last.Index
+		return !r.restores(h) && last < r.original.History().Last.Index
 	})
 	return oneMachine && r.healed && tolerated && recorded && !lagging
 }
@@ -260,7 +260,7 @@ func (r *restorer) beginOutage() {
 		})
 		w.sleep(100 * ms)
 	}
-	r.failedNs, r.original = w.sched.nowNs, w.newestState().History()
+	r.failedNs, r.original = w.sched.nowNs, w.newestState().Clone()
 	for _, h := range w.hosts {
 		switch {
 		case r.restores(h) || r.outage == powerFails || r.outage == siteOff:
@@ -356,6 +356,9 @@ func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
 // admitEvidence counts the commit points on a machine's disks, just before the machine starts.
 func (r *restorer) admitEvidence(h *host) {
 	s := cmp.Or(r.w.newestState(), &membership.State{})
+	if !r.losesLog(h) && s.Applied < r.original.Applied { // its own log knows of the spares
+		s = r.original
+	}
 	for _, l := range r.ledgers {
 		for _, d := range h.disks {
 			switch f := l.fork; {

@@ -242,7 +242,7 @@ func (r *restorer) chooseHistory(sources []membership.Source, f *membership.Reco
 	if err != nil {
 		return nil, err
 	}
-	keepsRestored := chosen.Copy.State.History().Diverges(r.original)
+	keepsRestored := chosen.Copy.State.History().Diverges(r.original.History())
 	r.decide(fmt.Sprintf("history kept, restored: %t", keepsRestored))
 	r.w.note("%s; kept: %s", report.DivergenceText(d), chosen.Where)
 	for i, x := range chosen.Outcomes {
