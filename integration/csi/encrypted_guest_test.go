@@ -36,6 +36,7 @@ func TestEncryption(t *testing.T) {
 			g.part(t, "plain", g.neverPlaintext)
 			g.part(t, "killed", g.interruptions)
 			g.part(t, "copies", g.copies)
+			g.part(t, "thin", g.staysThin)
 			g.part(t, "block", g.blockVolume)
 			if transport == "aoe" {
 				g.transport = "nbd"
@@ -235,6 +236,26 @@ func (g luksGuest) copies() {
 		w.take(g.host)
 	}
 	v.take(g.host)
+}
+
+// staysThin checks that ext4 zeroes neither its journal nor its inode tables. Encrypted, they would
+// take 64 MiB each, and the tables another 64 MiB after the expansion.
+func (g luksGuest) staysThin() {
+	h, v := g.host, g.site.encrypted("thin", "ext4")
+	v.size = 4096 * mib
+	v.patiently(v.create)
+	v.bring(h)
+	const noBackgroundZeroing = "grep -x noinit_itable /proc/fs/ext4/dm-*/options"
+	g.sh(noBackgroundZeroing)
+	v.patiently(func() error { return v.grow(8192 * mib) })
+	v.on(h, v.follow)
+	g.sh(noBackgroundZeroing)
+	v.take(h)
+	used := v.status(v.id).Space.UsedBytes
+	g.t.Logf("the empty volume uses %d MiB", used/mib)
+	if used >= 64*mib {
+		g.t.Error("zeros were written")
+	}
 }
 
 func (g luksGuest) blockVolume() {
