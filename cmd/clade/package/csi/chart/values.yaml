@@ -24,7 +24,7 @@ storage:
   maintenance: false # true: the pods start without their nodes, as 'clade recover' requires
   tolerations: [] # for your own NoSchedule taints
   resources: # set no CPU limit: a throttled node loses its lease
-    requests: {cpu: 250m, memory: 1Gi}
+    requests: {cpu: 250m, memory: 1Gi} # busy pods share the CPUs by their requests: raise cpu if leases are lost
 
 # Without machines, the chart installs only the CSI driver, for nodes outside Kubernetes.
 # The admin API (admin.https) of several Clade nodes, such as [https://10.0.0.1:7772, https://10.0.0.2:7772].
