@@ -21,6 +21,10 @@ const (
 	bypassCachePart = 4 // runs may take this part of the cache's memory
 	runLifeNs       = second
 	sampledBlocks   = 16 // recentBlocks remembers one of this many
+
+	// Disks and links take a Read of a whole region for background work, and serve it more slowly.
+	// Runs with gaps seldom span one, so they have no limit.
+	runBlocksMax = raid.BlocksPerRegion / 2
 )
 
 // run is the data of one Read: consecutive blocks of one role, within one region. It may have
@@ -95,7 +99,7 @@ func (t *runs) add(nowNs int64, s raid.Span, gapMax uint32) {
 	for back := uint32(1); r == nil && back <= min(gapMax+1, s.Key.Block%raid.BlocksPerRegion); back++ {
 		r = t.find(raid.RowKey{Extent: s.Key.Extent, Block: s.Key.Block - back}, s.Role)
 	}
-	if r == nil || r.sent || r.limit() > s.Key.Block {
+	if r == nil || r.sent || r.limit() > s.Key.Block || (gapMax == 0 && r.count == runBlocksMax) {
 		r = t.begin(nowNs, s.Key, s.Role)
 	}
 	for gap := r.limit(); rule.Off("BYPASS_GAP") && gap < s.Key.Block; gap++ {

@@ -25,7 +25,12 @@ func TestOnlyFastStreamsAreReadFarAhead(t *testing.T) {
 		e := newEchoedOn(Layout{K: 2, M: 1, UnitBytes: 65536}, size, c.hardDisks)
 		e.o.SetCacheBytes(c.cacheMiB << 20)
 		blocks := 0
-		e.onRead = func(r *ReqRead) { blocks += int(r.Count) }
+		e.onRead = func(r *ReqRead) {
+			blocks += int(r.Count)
+			if r.Count == BlocksPerRegion && blocks > 32*BlocksPerRegion && !c.hardDisks {
+				t.Fatalf("%s: a Read of the stream looks like one of a resync", name)
+			}
+		}
 		for i := range c.lengthMiB {
 			before := blocks
 			e.keep(1, i+1, func(token uint64) {
