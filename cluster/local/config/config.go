@@ -92,7 +92,7 @@ type Log struct {
 // Timing holds the lease's and Raft's times.
 type Timing struct {
 	Lease         Duration `toml:"lease" comment:"duration of a lease: other nodes serve the volumes of a dead host after about this time"`
-	Heartbeat     Duration `toml:"heartbeat" comment:"interval between lease renewals; at most lease / 3"`
+	Heartbeat     Duration `toml:"heartbeat" comment:"lease renewal interval; at most lease / 3, well below 200ms"`
 	RaftTick      Duration `toml:"raft_tick" comment:"resolution of the Raft timers"`
 	RaftHeartbeat Duration `toml:"raft_heartbeat" comment:"interval between the Raft leader's heartbeats"`
 	Election      Duration `toml:"election" comment:"Raft election timeout; at least 3 * raft_heartbeat"`
