@@ -25,6 +25,7 @@ type lossHistory struct {
 
 	// See salvage_model.go.
 	mapped, forced, rewound bool
+	unflattened             bool         // it is a clone that was rewound after its flatten
 	spared                  raid.DiskSet // disks that have been in sync ever since the first force
 	survey                  *survey
 }

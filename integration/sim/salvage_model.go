@@ -24,6 +24,7 @@ import (
 //
 // A rewind causes no errors, but may undo whatever happened since all disks were last in sync:
 // writes, snapshots and their deletion. A clone of a discarded snapshot loses what it inherited.
+// So may a clone that returns to before its flatten, whose origin was free to be deleted since.
 
 // loss is the state of a logical block.
 type loss int
@@ -60,7 +61,7 @@ func (v *volumeHistory) mayFail(c *dataCopy, now *raid.Volume) bool {
 	case !l.mapped:
 		return l.affects(c, now)
 	case l.survey == nil:
-		return l.forced || (v.origin != nil && v.origin.parent.salvaged())
+		return l.forced || (l.unflattened && v.origin.doomed()) || (v.origin != nil && v.origin.parent.salvaged())
 	}
 	for block, needsOld := range c.blocks() {
 		if x := l.survey.live[block]; x == mapLost || (x == dataLost && needsOld) {
@@ -68,6 +69,12 @@ func (v *volumeHistory) mayFail(c *dataCopy, now *raid.Volume) bool {
 		}
 	}
 	return false
+}
+
+// doomed reports whether the deletion of an origin's snapshot, or of its volume, was allowed.
+func (o *origin) doomed() bool {
+	x := o.parent.moments.byID[o.snapshot]
+	return o.parent.moments.deleted || (x != nil && x.doomed)
 }
 
 // survey finds out what each volume has lost. Parents come before their clones.
@@ -205,6 +212,7 @@ func (c *invariants) followSalvage(was, now *membership.Volume) {
 	}
 	c.w.count.hit("volume rewound")
 	h.losses.rewound = true
+	h.losses.unflattened = h.origin != nil && h.origin.flattened
 	for k := range c.ended {
 		if k.vol == d.ID {
 			delete(c.ended, k)

@@ -46,3 +46,17 @@ func TestWhichErrorsASurveyPermits(t *testing.T) {
 		}
 	}
 }
+
+func TestARewoundCloneMayFailOnlyWithoutItsOrigin(t *testing.T) {
+	for _, c := range []struct{ unflattened, doomed, want bool }{
+		{true, true, true}, {true, false, false}, {false, true, false},
+	} {
+		parent := &volumeHistory{}
+		parent.moments.byID = map[string]*moment{"s": {doomed: c.doomed}}
+		clone := &volumeHistory{origin: &origin{parent: parent, snapshot: "s"},
+			losses: lossHistory{mapped: true, rewound: true, unflattened: c.unflattened}}
+		if got := clone.mayFail(nil, nil); got != c.want {
+			t.Errorf("%+v: a request may fail: %t", c, got)
+		}
+	}
+}
