@@ -23,7 +23,7 @@ const (
 	sampledBlocks   = 16 // recentBlocks remembers one of this many
 
 	// Disks and links take a Read of a whole region for background work, and serve it more slowly.
-	// Runs with gaps seldom span one, so they have no limit.
+	// So runs end at multiples of this, alike for all roles. Runs with gaps seldom span a region.
 	runBlocksMax = raid.BlocksPerRegion / 2
 )
 
@@ -99,7 +99,7 @@ func (t *runs) add(nowNs int64, s raid.Span, gapMax uint32) {
 	for back := uint32(1); r == nil && back <= min(gapMax+1, s.Key.Block%raid.BlocksPerRegion); back++ {
 		r = t.find(raid.RowKey{Extent: s.Key.Extent, Block: s.Key.Block - back}, s.Role)
 	}
-	if r == nil || r.sent || r.limit() > s.Key.Block || (gapMax == 0 && r.count == runBlocksMax) {
+	if r == nil || r.sent || r.limit() > s.Key.Block || (gapMax == 0 && s.Key.Block%runBlocksMax == 0) {
 		r = t.begin(nowNs, s.Key, s.Role)
 	}
 	for gap := r.limit(); rule.Off("BYPASS_GAP") && gap < s.Key.Block; gap++ {
