@@ -277,7 +277,7 @@ func (c *cloner) follow(s *membership.State) {
 		}
 		switch o, now := h.origin, v.Origin; { // a node that lags still has an earlier state
 		case !o.flattened && now.State == membership.Independent:
-			o.flattened = true
+			o.flattened, o.flattenedNs = true, c.w.sched.nowNs
 			w.count.hit("clone flattened")
 		case now.Changes > o.changes:
 			o.changes = now.Changes

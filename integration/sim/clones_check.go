@@ -23,7 +23,7 @@ type origin struct {
 	flattened bool
 	changes   uint32 // see membership.Origin
 
-	askedNs, seenNs int64
+	askedNs, seenNs, flattenedNs int64
 }
 
 // values returns the sectors of the snapshot that are not zeros; nil: it was not read.

@@ -356,7 +356,8 @@ func (r *restorer) evidence(vol raid.VolumeID) *ledgerFork {
 // admitEvidence counts the commit points on a machine's disks, just before the machine starts.
 func (r *restorer) admitEvidence(h *host) {
 	s := cmp.Or(r.w.newestState(), &membership.State{})
-	if !r.losesLog(h) && s.Applied < r.original.Applied { // its own log knows of the spares
+	last, _ := h.log.LastIndex()
+	if !r.losesLog(h) && last >= r.original.Applied && s.Applied < last { // its own log knows of the spares
 		s = r.original
 	}
 	for _, l := range r.ledgers {

@@ -212,7 +212,9 @@ func (c *invariants) followSalvage(was, now *membership.Volume) {
 	}
 	c.w.count.hit("volume rewound")
 	h.losses.rewound = true
-	h.losses.unflattened = h.origin != nil && h.origin.flattened
+	if o := h.origin; o != nil && o.flattened && o.flattenedNs >= c.wholeNs[d.ID] {
+		h.losses.unflattened = true
+	}
 	for k := range c.ended {
 		if k.vol == d.ID {
 			delete(c.ended, k)
