@@ -48,11 +48,11 @@ type FoundVolume struct {
 
 // started returns the last epoch that the disk has started, or 0 below feature level 7. Each Start
 // brings an in-sync list. The fence may be higher.
-func (v *FoundVolume) started() raid.Epoch {
-	if v.InSyncList == nil {
+func (x *FoundVolume) started() raid.Epoch {
+	if x.InSyncList == nil {
 		return 0
 	}
-	return v.InSyncList.Epoch
+	return x.InSyncList.Epoch
 }
 
 // observed combines what the disks report about a volume, and returns which of them are undamaged.
