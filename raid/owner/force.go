@@ -34,6 +34,8 @@ type forcedResync struct {
 	lostRows uint64
 	recount  bool // a resync has marked blocks as lost: a scrub has to count them
 	whole    bool // such a pass has found no lost blocks
+
+	keptOld regionSeqs // when a disk kept old data of each region, in this epoch
 }
 
 // why says why a short volume takes no writes: blocks with fewer than k shards could not be
@@ -128,10 +130,25 @@ func (o *Owner) keepOld(c *fillJob) {
 		return
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
-		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
+		switch y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); {
+		case y.inSync:
 			j.marking++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
 				only: blocks, damage: damage{why: "its data is out of date"}})
+		case !rule.Off("FORCE_OLD_STALE"):
+			o.outdateParity(y, c.key, blocks)
 		}
+	}
+}
+
+// outdateParity makes the resync of a stale disk replace its parities of some rows, even if it has
+// missed no write of them. Owners of later epochs do so anyway: see doubted.
+func (o *Owner) outdateParity(y *disk, k raid.RegionKey, blocks []uint32) {
+	if o.forcedResync.keptOld == nil {
+		o.forcedResync.keptOld = regionSeqs{}
+	}
+	o.forcedResync.keptOld.set(k, o.commit)
+	for _, no := range blocks {
+		y.away.misses(raid.RowKey{Extent: k.Extent, Block: no})
 	}
 }

@@ -97,6 +97,7 @@ func (o *Owner) continueJoin(j *join) {
 		}
 	}
 	if j.plannable() {
+		j.keptOld = o.forcedResync.keptOld
 		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
 	}
 	if len(j.asks) > 0 {

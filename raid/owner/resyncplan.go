@@ -49,6 +49,7 @@ type join struct {
 	repeats int  // how often the disks were asked again which regions changed
 	stuck   bool // sources have been insufficient
 
+	keptOld    regionSeqs // as in forcedResync
 	marking    int        // see keepOld: parities that have yet to be marked as lost
 	markFailed bool       // one of them could not be marked
 	lost       lostBlocks // rows of which the disk has no block any more
@@ -311,7 +312,11 @@ func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 				continue // only other disks' blocks have changed
 			}
 			has := max(j.stale, j.held.get(k))
-			if c := j.replies[s.Extent].last(geo, k, has, doubted); c.any > has && commit > 0 {
+			c := j.replies[s.Extent].last(geo, k, has, doubted)
+			if len(doubted) > 0 && j.keptOld.get(k) > 0 && geo.RoleOn(j.x.id, k.Extent, k.Region) >= geo.Layout.K {
+				c = lastChange{unknownChange, unknownChange}
+			}
+			if c.any > has && commit > 0 {
 				j.todo.push(k)
 				j.changed.set(k, c)
 			}

@@ -7,7 +7,8 @@ import (
 )
 
 func init() {
-	stories = append(stories, story{"FORCE_WITNESS", staleParitiesAreNotTrusted})
+	stories = append(stories, story{"FORCE_WITNESS", staleParitiesAreNotTrusted},
+		story{"FORCE_OLD_STALE", oldDataOutdatesAnAbsentParity})
 }
 
 // The owner's term ends during C's resync, and the same node takes the volume again. The new owner
@@ -116,4 +117,32 @@ func TestAPartlyResyncedParityIsNotTrusted(t *testing.T) {
 	w := tr.giveUp(false, 2)
 	tr.bringBack(3, DiskSet{1, 3, 4}) // all are resynced
 	tr.rightOrLost(w)
+}
+
+// oldDataOutdatesAnAbsentParity tests FORCE_OLD_STALE on a 2+2 volume. Disk 4 has every write, but
+// is away while disk 2 keeps its old block. The block of disk 1 must not be decoded from these two.
+func oldDataOutdatesAnAbsentParity(t testing.TB) {
+	for _, c := range []struct{ memory, restart bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+		tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+		tr.memory = c.memory
+		o := tr.serve()
+		o.write(0, 1)
+		o.write(1, 1)
+		tr.pass(second)
+		tr.leaveOut(2, DiskSet{1, 3, 4})
+		o.write(1, 7)
+		tr.pass(second)
+		tr.leaveOut(4, DiskSet{1, 3})
+		w := tr.giveUp(true, 1)
+		tr.restore(2)
+		tr.serves(w)
+		if c.restart {
+			w = w.restart()
+		}
+		tr.bringBack(4, DiskSet{2, 3, 4})
+		w.mustRead(1, 1)
+		if got, ok := w.look(0); ok && got != 1 {
+			t.Fatalf("%+v: the lost block reads as %d, a mix of old and new", c, got)
+		}
+	}
 }
