@@ -35,6 +35,8 @@ type disk struct {
 
 	distance Distance
 	latency  readLatency
+
+	outdated rowSet // see outdateParities
 }
 
 // diskLink says whether a disk can be reached, and the state of its current stream.

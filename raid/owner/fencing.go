@@ -50,6 +50,15 @@ type choice struct {
 	unsure   bool
 	short    bool         // too many disks are permanently lost
 	begun    []raid.Epoch // if unsure: see begun
+	mayBeOld bool         // the previous epoch was short too, so disks of f may have kept old data
+}
+
+// witnesses returns the disks that know when their regions last changed, if the volume is short.
+func (c *choice) witnesses() raid.DiskSet {
+	if c.mayBeOld && !rule.Off("FORCE_OLD_AGAIN") {
+		return nil
+	}
+	return c.f
 }
 
 // restart forgets the reports: a disk was replaced, and its report describes the lost disk. Answers
@@ -262,6 +271,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		}
 	}
 	c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in)))
+	c.mayBeOld = v.OldData && v.Short() && mayMixOldData(v.Layout)
 	if c.short && !rule.Off("FORCE_SEQ") {
 		c.c0 = max(c.c0, knownCommitted(v, reports))
 	}

@@ -34,8 +34,6 @@ type forcedResync struct {
 	lostRows uint64
 	recount  bool // a resync has marked blocks as lost: a scrub has to count them
 	whole    bool // such a pass has found no lost blocks
-
-	keptOld regionSeqs // when a disk kept old data of each region, in this epoch
 }
 
 // why says why a short volume takes no writes: blocks with fewer than k shards could not be
@@ -130,25 +128,50 @@ func (o *Owner) keepOld(c *fillJob) {
 		return
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
-		switch y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); {
-		case y.inSync:
+		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
 			j.marking++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
 				only: blocks, damage: damage{why: "its data is out of date"}})
-		case !rule.Off("FORCE_OLD_STALE"):
-			o.outdateParity(y, c.key, blocks)
+		} else if !rule.Off("FORCE_OLD_STALE") {
+			j.noteOutdated(y, c.key.Extent, blocks)
 		}
 	}
 }
 
-// outdateParity makes the resync of a stale disk replace its parities of some rows, even if it has
-// missed no write of them. Owners of later epochs do so anyway: see doubted.
-func (o *Owner) outdateParity(y *disk, k raid.RegionKey, blocks []uint32) {
-	if o.forcedResync.keptOld == nil {
-		o.forcedResync.keptOld = regionSeqs{}
+// noteOutdated notes rows whose parities on a stale disk do not match the old data that is kept.
+func (j *join) noteOutdated(y *disk, extent uint32, blocks []uint32) {
+	if j.outdates[y] == nil {
+		j.outdates[y] = &rowSet{}
 	}
-	o.forcedResync.keptOld.set(k, o.commit)
 	for _, no := range blocks {
-		y.away.misses(raid.RowKey{Extent: k.Extent, Block: no})
+		j.outdates[y].add(raid.RowKey{Extent: extent, Block: no})
 	}
+}
+
+// outdateParities makes the resyncs of stale disks replace those parities, even if they have missed
+// no write. It is called when the join can no longer be preempted: until then, such a disk may
+// return, and save the current data.
+func (j *join) outdateParities() {
+	for y, rows := range j.outdates {
+		y.outdated.addAll(rows)
+		if y.away.missed != nil {
+			y.away.missed.rows.addAll(rows)
+			y.away.limitMissed()
+		}
+	}
+}
+
+// mayMixOldData reports whether a data disk and a parity disk can be stale together.
+func mayMixOldData(l raid.Layout) bool { return l.K > 1 && l.M > 1 }
+
+// mayMeetOldData reports whether the joining disk has a parity of a region whose data may have been
+// kept old. An earlier owner may have left no trace of that, so a parity that only doubted disks
+// vouch for is rebuilt whenever there are enough sources.
+func (j *join) mayMeetOldData(geo *raid.Geometry, k raid.RegionKey, doubted raid.DiskSet) bool {
+	if len(doubted) == 0 || !mayMixOldData(geo.Layout) || geo.RoleOn(j.x.id, k.Extent, k.Region) < geo.Layout.K {
+		return false
+	}
+	replies := j.replies[k.Extent]
+	unproven := len(replies) >= geo.Layout.K && !replies.complete(geo, k, doubted) && !rule.Off("FORCE_OLD_UNMARKED")
+	return unproven || j.x.outdated.region(k) != blockSet{}
 }

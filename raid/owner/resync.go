@@ -97,8 +97,7 @@ func (o *Owner) continueJoin(j *join) {
 		}
 	}
 	if j.plannable() {
-		j.keptOld = o.forcedResync.keptOld
-		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
+		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.witnesses()), o.commit)
 	}
 	if len(j.asks) > 0 {
 		o.continueAsking(j)
@@ -199,6 +198,7 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 	}
 	// Commits wait for it from now on; InSync is proposed only when it has caught up (B: C8).
 	x.inW = true
+	j.outdateParities()
 	o.lists.removalStored = false
 	if rule.Off("R2") {
 		x.list.named = true

@@ -49,13 +49,14 @@ type join struct {
 	repeats int  // how often the disks were asked again which regions changed
 	stuck   bool // sources have been insufficient
 
-	keptOld    regionSeqs // as in forcedResync
 	marking    int        // see keepOld: parities that have yet to be marked as lost
 	markFailed bool       // one of them could not be marked
 	lost       lostBlocks // rows of which the disk has no block any more
 	done       int
 	total      int
 	id         uint64 // of the Wipe or last Fill
+
+	outdates map[*disk]*rowSet // see noteOutdated
 }
 
 // planning is the position of a join in the shards whose copies it plans.
@@ -137,7 +138,7 @@ func (l joins) touched(br *batchRow, n raid.Seq, at *shardMap) {
 
 func newJoin(x *disk, stale raid.Seq) *join {
 	return &join{x: x, stale: stale, touched: map[raid.RegionKey]touched{}, lacking: map[raid.RegionKey]int64{},
-		slow: map[raid.RegionKey]int{}}
+		slow: map[raid.RegionKey]int{}, outdates: map[*disk]*rowSet{}}
 }
 
 // heldAgainNs is the time after which a disk is asked again what it holds. It may be busy, so its
@@ -313,7 +314,7 @@ func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 			}
 			has := max(j.stale, j.held.get(k))
 			c := j.replies[s.Extent].last(geo, k, has, doubted)
-			if len(doubted) > 0 && j.keptOld.get(k) > 0 && geo.RoleOn(j.x.id, k.Extent, k.Region) >= geo.Layout.K {
+			if (has > 0 || c.any > 0) && j.mayMeetOldData(geo, k, doubted) {
 				c = lastChange{unknownChange, unknownChange}
 			}
 			if c.any > has && commit > 0 {

@@ -8,7 +8,9 @@ import (
 
 func init() {
 	stories = append(stories, story{"FORCE_WITNESS", staleParitiesAreNotTrusted},
-		story{"FORCE_OLD_STALE", oldDataOutdatesAnAbsentParity})
+		story{"FORCE_OLD_STALE", oldDataOutdatesAnAbsentParity},
+		story{"FORCE_OLD_UNMARKED", aLaterOwnerRebuildsAnAbsentParity},
+		story{"FORCE_OLD_AGAIN", oldDataSurvivesAFailoverOfAShortVolume})
 }
 
 // The owner's term ends during C's resync, and the same node takes the volume again. The new owner
@@ -119,30 +121,59 @@ func TestAPartlyResyncedParityIsNotTrusted(t *testing.T) {
 	tr.rightOrLost(w)
 }
 
-// oldDataOutdatesAnAbsentParity tests FORCE_OLD_STALE on a 2+2 volume. Disk 4 has every write, but
-// is away while disk 2 keeps its old block. The block of disk 1 must not be decoded from these two.
+// keepOldDataOfDisk2 lets disk 2 miss a write. The absent disks leave afterwards, with every write.
+// The volume is then forced to use old data, and disk 2 returns.
+func (tr *trace) keepOldDataOfDisk2(absent DiskSet, gone ...DiskID) *tracedOwner {
+	o := tr.serve()
+	o.write(0, 1)
+	o.write(1, 1)
+	tr.pass(second)
+	tr.leaveOut(2, tr.v.InSync().Without(2))
+	o.write(1, 7)
+	tr.pass(second)
+	for _, d := range absent {
+		tr.leaveOut(d, tr.v.InSync().Without(d))
+	}
+	w := tr.giveUp(true, gone...)
+	tr.restore(2)
+	tr.until("disk 2 is in sync", func() bool { return tr.v.InSync().Has(2) })
+	return w
+}
+
+func expectNoMix(t testing.TB, w *tracedOwner) {
+	w.mustRead(1, 1)
+	if got, ok := w.look(0); ok && got != 1 {
+		t.Fatalf("the block of disk 1 reads as %d, a mix of old and new", got)
+	}
+}
+
 func oldDataOutdatesAnAbsentParity(t testing.TB) {
 	for _, c := range []struct{ memory, restart bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
 		tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
 		tr.memory = c.memory
-		o := tr.serve()
-		o.write(0, 1)
-		o.write(1, 1)
-		tr.pass(second)
-		tr.leaveOut(2, DiskSet{1, 3, 4})
-		o.write(1, 7)
-		tr.pass(second)
-		tr.leaveOut(4, DiskSet{1, 3})
-		w := tr.giveUp(true, 1)
-		tr.restore(2)
-		tr.serves(w)
+		w := tr.keepOldDataOfDisk2(DiskSet{4}, 1)
 		if c.restart {
 			w = w.restart()
 		}
 		tr.bringBack(4, DiskSet{2, 3, 4})
-		w.mustRead(1, 1)
-		if got, ok := w.look(0); ok && got != 1 {
-			t.Fatalf("%+v: the lost block reads as %d, a mix of old and new", c, got)
-		}
+		expectNoMix(t, w)
 	}
+}
+
+// No parity is in sync, so no disk records that the region has changed.
+func aLaterOwnerRebuildsAnAbsentParity(t testing.TB) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	w := tr.keepOldDataOfDisk2(DiskSet{4}, 3).restart()
+	tr.bringBack(4, DiskSet{1, 2, 4})
+	tr.leaveOut(1, DiskSet{2, 4})
+	w.mustRead(0, 1)
+}
+
+func oldDataSurvivesAFailoverOfAShortVolume(t testing.TB) {
+	tr := newTrace(t, Layout{K: 3, M: 3, UnitBytes: 4096})
+	tr.keepOldDataOfDisk2(DiskSet{5, 6}, 1, 3).kill()
+	w := tr.takeover()
+	tr.bringBack(5, DiskSet{2, 4, 5})
+	tr.bringBack(6, DiskSet{2, 4, 5, 6})
+	expectNoMix(t, w)
 }
