@@ -53,14 +53,6 @@ type choice struct {
 	mayBeOld bool         // the previous epoch was short too, so disks of f may have kept old data
 }
 
-// witnesses returns the disks that know when their regions last changed, if the volume is short.
-func (c *choice) witnesses() raid.DiskSet {
-	if c.mayBeOld && !rule.Off("FORCE_OLD_AGAIN") {
-		return nil
-	}
-	return c.f
-}
-
 // restart forgets the reports: a disk was replaced, and its report describes the lost disk. Answers
 // to requests up to lastID no longer count.
 func (f *fencing) restart(lastID uint64) {
@@ -271,7 +263,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		}
 	}
 	c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in)))
-	c.mayBeOld = v.OldData && v.Short() && mayMixOldData(v.Layout)
+	c.mayBeOld = v.OldData && v.Short() && !rule.Off("FORCE_OLD_AGAIN")
 	if c.short && !rule.Off("FORCE_SEQ") {
 		c.c0 = max(c.c0, knownCommitted(v, reports))
 	}

@@ -167,11 +167,12 @@ func mayMixOldData(l raid.Layout) bool { return l.K > 1 && l.M > 1 }
 // mayMeetOldData reports whether the joining disk has a parity of a region whose data may have been
 // kept old. An earlier owner may have left no trace of that, so a parity that only doubted disks
 // vouch for is rebuilt whenever there are enough sources.
-func (j *join) mayMeetOldData(geo *raid.Geometry, k raid.RegionKey, doubted raid.DiskSet) bool {
+func (j *join) mayMeetOldData(geo *raid.Geometry, k raid.RegionKey, changed raid.Seq, doubted raid.DiskSet) bool {
 	if len(doubted) == 0 || !mayMixOldData(geo.Layout) || geo.RoleOn(j.x.id, k.Extent, k.Region) < geo.Layout.K {
 		return false
 	}
 	replies := j.replies[k.Extent]
 	unproven := len(replies) >= geo.Layout.K && !replies.complete(geo, k, doubted) && !rule.Off("FORCE_OLD_UNMARKED")
-	return unproven || j.x.outdated.region(k) != blockSet{}
+	marked := j.markedAt != 0 && changed == j.markedAt
+	return unproven || marked || j.x.outdated.region(k) != blockSet{}
 }

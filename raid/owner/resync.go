@@ -97,7 +97,10 @@ func (o *Owner) continueJoin(j *join) {
 		}
 	}
 	if j.plannable() {
-		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.witnesses()), o.commit)
+		if c := o.fence.choice; c.mayBeOld {
+			j.markedAt = c.end // a short volume takes no writes
+		}
+		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
 	}
 	if len(j.asks) > 0 {
 		o.continueAsking(j)

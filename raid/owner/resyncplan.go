@@ -57,6 +57,7 @@ type join struct {
 	id         uint64 // of the Wipe or last Fill
 
 	outdates map[*disk]*rowSet // see noteOutdated
+	markedAt raid.Seq          // when an earlier owner may have marked parities as lost; 0: never
 }
 
 // planning is the position of a join in the shards whose copies it plans.
@@ -314,7 +315,7 @@ func (j *join) plan(geo *raid.Geometry, doubted raid.DiskSet, commit raid.Seq) {
 			}
 			has := max(j.stale, j.held.get(k))
 			c := j.replies[s.Extent].last(geo, k, has, doubted)
-			if (has > 0 || c.any > 0) && j.mayMeetOldData(geo, k, doubted) {
+			if (has > 0 || c.any > 0) && j.mayMeetOldData(geo, k, c.any, doubted) {
 				c = lastChange{unknownChange, unknownChange}
 			}
 			if c.any > has && commit > 0 {
