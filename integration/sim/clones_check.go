@@ -139,3 +139,9 @@ func (f *foundMap) checkOrigin() {
 		f.w.fail("slot %d depends on a snapshot that was deleted", f.mv.Slot)
 	}
 }
+
+// freesBaseTree reports whether a clone's head has a base tree, although its flatten was cancelled.
+func freesBaseTree(head []byte) bool {
+	cursor, base := binary.LittleEndian.Uint64(head[264:]), binary.LittleEndian.Uint64(head[272:])
+	return cursor == 0 && base != 0
+}

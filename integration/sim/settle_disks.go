@@ -57,18 +57,36 @@ func (w *world) checkRegions(d *hostDisk, held, placed, orphaned uint64) {
 // regionMoved counts disks on which a region has moved to where a long write was.
 const regionMoved = "long write gave a region a new place"
 
+// settleVolumes checks all volumes. A flatten that was just cancelled gets a second to free its
+// copies, which no report shows.
 func (w *world) settleVolumes() {
+	if w.trySettleVolumes() {
+		return
+	}
+	w.sleep(second)
+	w.rest()
+	if !w.trySettleVolumes() {
+		w.fail("a cancelled flatten keeps its base tree")
+	}
+}
+
+func (w *world) trySettleVolumes() bool {
 	for _, mv := range w.newestState().Volumes {
 		if mv.Pool == nil {
 			w.settleVolume(mv.Slot, mv.Data)
 			continue
 		}
-		w.history.volume(mv.Slot, uint64(mv.ID())).moments.image = map[uint64][]byte{}
+		image := map[uint64][]byte{}
+		w.history.volume(mv.Slot, uint64(mv.ID())).moments.image = image
 		w.settleVolume(mv.Slot, mv.Data)
+		if mv.Origin != nil && freesBaseTree(image[0]) {
+			return false
+		}
 		if w.operator.grouper == nil || mv.Origin == nil { // the grouper has read its clones
 			w.settleMap(mv)
 		}
 	}
+	return true
 }
 
 // rest waits until nothing is under way.
