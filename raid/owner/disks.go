@@ -36,7 +36,7 @@ type disk struct {
 	distance Distance
 	latency  readLatency
 
-	outdated rowSet // see outdateParities
+	outdated rowSet // see discardStale
 }
 
 // diskLink says whether a disk can be reached, and the state of its current stream.

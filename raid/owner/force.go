@@ -129,30 +129,38 @@ func (o *Owner) keepOld(c *fillJob) {
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
 		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
-			j.marking++
+			j.parities.marking++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
 				only: blocks, damage: damage{why: "its data is out of date"}})
 		} else if !rule.Off("FORCE_OLD_STALE") {
-			j.noteOutdated(y, c.key.Extent, blocks)
+			j.parities.note(y, c.key.Extent, blocks)
 		}
 	}
 }
 
-// noteOutdated notes rows whose parities on a stale disk do not match the old data that is kept.
-func (j *join) noteOutdated(y *disk, extent uint32, blocks []uint32) {
-	if j.outdates[y] == nil {
-		j.outdates[y] = &rowSet{}
+// outdatedParities is what a join knows of parities that do not match old data: see keepOld.
+type outdatedParities struct {
+	marking    int               // on in-sync disks, that have yet to be marked as lost
+	markFailed bool              // one of them could not be marked
+	stale      map[*disk]*rowSet // on stale disks
+	markedAt   raid.Seq          // when an earlier owner may have marked some; 0: never
+}
+
+// note adds rows whose parities on a stale disk do not match the old data that is kept.
+func (p *outdatedParities) note(y *disk, extent uint32, blocks []uint32) {
+	if p.stale[y] == nil {
+		p.stale[y] = &rowSet{}
 	}
 	for _, no := range blocks {
-		j.outdates[y].add(raid.RowKey{Extent: extent, Block: no})
+		p.stale[y].add(raid.RowKey{Extent: extent, Block: no})
 	}
 }
 
-// outdateParities makes the resyncs of stale disks replace those parities, even if they have missed
+// discardStale makes the resyncs of stale disks replace those parities, even if they have missed
 // no write. It is called when the join can no longer be preempted: until then, such a disk may
 // return, and save the current data.
-func (j *join) outdateParities() {
-	for y, rows := range j.outdates {
+func (p *outdatedParities) discardStale() {
+	for y, rows := range p.stale {
 		y.outdated.addAll(rows)
 		if y.away.missed != nil {
 			y.away.missed.rows.addAll(rows)
@@ -173,6 +181,6 @@ func (j *join) mayMeetOldData(geo *raid.Geometry, k raid.RegionKey, changed raid
 	}
 	replies := j.replies[k.Extent]
 	unproven := len(replies) >= geo.Layout.K && !replies.complete(geo, k, doubted) && !rule.Off("FORCE_OLD_UNMARKED")
-	marked := j.markedAt != 0 && changed == j.markedAt
+	marked := j.parities.markedAt != 0 && changed == j.parities.markedAt
 	return unproven || marked || j.x.outdated.region(k) != blockSet{}
 }

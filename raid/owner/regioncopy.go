@@ -208,8 +208,8 @@ func (o *Owner) endCopy(c *fillJob) {
 		return
 	}
 	if c.kind == jobMarkLost {
-		c.join.marking--
-		c.join.markFailed = c.join.markFailed || !c.filled
+		c.join.parities.marking--
+		c.join.parities.markFailed = c.join.parities.markFailed || !c.filled
 	}
 	c.ended = true
 	o.releaseCopy(c)

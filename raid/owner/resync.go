@@ -98,7 +98,7 @@ func (o *Owner) continueJoin(j *join) {
 	}
 	if j.plannable() {
 		if c := o.fence.choice; c.mayBeOld {
-			j.markedAt = c.end // a short volume takes no writes
+			j.parities.markedAt = c.end // a short volume takes no writes
 		}
 		j.plan(o.geo, doubted(o.v, j.x.id, o.fence.choice.f), o.commit)
 	}
@@ -124,7 +124,7 @@ func (o *Owner) continueJoin(j *join) {
 			return
 		}
 		o.startCopies(j)
-		if j.markFailed {
+		if j.parities.markFailed {
 			o.leave(j.x, "a parity block that does not match its data could not be marked as lost")
 		} else if j.filled() {
 			o.lastFill(j)
@@ -201,7 +201,7 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 	}
 	// Commits wait for it from now on; InSync is proposed only when it has caught up (B: C8).
 	x.inW = true
-	j.outdateParities()
+	j.parities.discardStale()
 	o.lists.removalStored = false
 	if rule.Off("R2") {
 		x.list.named = true

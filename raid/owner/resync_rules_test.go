@@ -190,15 +190,15 @@ func TestAResyncEndsOnlyWhenWrongParitiesAreMarked(t *testing.T) {
 		o, x := rejoining()
 		o.resyncStep()
 		j := o.joins.of(x)
-		j.step, j.againNs, j.marking = joinCopying, 0, 1
+		j.step, j.againNs, j.parities.marking = joinCopying, 0, 1
 		if o.resyncStep(); j.step != joinCopying {
 			t.Fatal("the resync ends before the answer")
 		}
-		j.marking, j.inFlight = 0, 1
+		j.parities.marking, j.inFlight = 0, 1
 		if o.resyncStep(); j.step != joinCopying {
 			t.Fatal("the resync ends before its last copy")
 		}
-		j.inFlight, j.markFailed = 0, fails
+		j.inFlight, j.parities.markFailed = 0, fails
 		if o.resyncStep(); (j.step == joinClosing) == fails {
 			t.Errorf("marking fails: %v, step %d", fails, j.step)
 		}

@@ -49,15 +49,11 @@ type join struct {
 	repeats int  // how often the disks were asked again which regions changed
 	stuck   bool // sources have been insufficient
 
-	marking    int        // see keepOld: parities that have yet to be marked as lost
-	markFailed bool       // one of them could not be marked
-	lost       lostBlocks // rows of which the disk has no block any more
-	done       int
-	total      int
-	id         uint64 // of the Wipe or last Fill
-
-	outdates map[*disk]*rowSet // see noteOutdated
-	markedAt raid.Seq          // when an earlier owner may have marked parities as lost; 0: never
+	parities outdatedParities
+	lost     lostBlocks // rows of which the disk has no block any more
+	done     int
+	total    int
+	id       uint64 // of the Wipe or last Fill
 }
 
 // planning is the position of a join in the shards whose copies it plans.
@@ -139,7 +135,7 @@ func (l joins) touched(br *batchRow, n raid.Seq, at *shardMap) {
 
 func newJoin(x *disk, stale raid.Seq) *join {
 	return &join{x: x, stale: stale, touched: map[raid.RegionKey]touched{}, lacking: map[raid.RegionKey]int64{},
-		slow: map[raid.RegionKey]int{}, outdates: map[*disk]*rowSet{}}
+		slow: map[raid.RegionKey]int{}, parities: outdatedParities{stale: map[*disk]*rowSet{}}}
 }
 
 // heldAgainNs is the time after which a disk is asked again what it holds. It may be busy, so its
@@ -360,7 +356,7 @@ func (j *join) next() *fillJob {
 }
 
 // filled reports whether all regions are copied.
-func (j *join) filled() bool { return j.inFlight == 0 && j.todo.len == 0 && j.marking == 0 }
+func (j *join) filled() bool { return j.inFlight == 0 && j.todo.len == 0 && j.parities.marking == 0 }
 
 // copied notes that the disk has a region.
 func (j *join) copied(k raid.RegionKey) {
