@@ -218,11 +218,14 @@ func (p *Planner) spreadVotes(s *membership.State, h *Health, v *consensus.View,
 		return slices.Contains(cur, n.ID) && !slices.Contains(want, n.ID)
 	})
 	down := slices.ContainsFunc(cur, func(id raid.NodeID) bool { return !alive(s.Node(id), h.node(id), nowNs) })
+	replaced := slices.IndexFunc(cur, func(id raid.NodeID) bool { return s.Node(id).Successor != 0 })
 	switch {
 	case in < 0 && out < 0:
 		return nil, ""
 	case lost > 0:
 		next, why = slices.Clone(stay), "a voter has been down for too long, and is removed from the voters"
+	case out < 0 && replaced >= 0: // an additional vote could give one machine half of them
+		next = slices.Delete(slices.Clone(cur), replaced, replaced+1)
 	case out < 0 && len(cur) < p.opt.MaxVoters:
 		next = slices.Clone(cur)
 	case out < 0 || down: // no live node loses its vote during a failure
