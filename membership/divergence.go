@@ -27,14 +27,20 @@ type Side struct {
 	Nodes   []string  `json:"nodes"`   // known to be on this side; sorted, and replaced on a change
 }
 
-// NewDivergence tells which of two diverged sides went back: the one that left the shared history
-// earlier in the log, or else later in time. That only affects messages.
-func NewDivergence(a, b Side) *Divergence {
-	x, y := a.History.firstDifference(b.History)
-	if cmp.Or(cmp.Compare(x.After, y.After), cmp.Compare(y.WallMs, x.WallMs), cmp.Compare(x.Digest, y.Digest)) > 0 {
-		a, b = b, a
+// WentBack tells whether h is the restored one of two diverged histories: the one that left the
+// shared history earlier in the log, or else later in time. A wrong clock can reverse the result,
+// so no data may be discarded because of it.
+func (h History) WentBack(o History) bool {
+	if len(h.Marks) == 0 || len(o.Marks) == 0 {
+		return len(h.Marks) == 0
 	}
-	if len(b.History.Marks) == 0 {
+	x, y := h.firstDifference(o)
+	return cmp.Or(cmp.Compare(x.After, y.After), cmp.Compare(y.WallMs, x.WallMs), cmp.Compare(x.Digest, y.Digest)) <= 0
+}
+
+// NewDivergence returns the evidence that two diverged sides give.
+func NewDivergence(a, b Side) *Divergence {
+	if !a.History.WentBack(b.History) {
 		a, b = b, a
 	}
 	a.History.Reverted = len(a.History.Marks) == 0

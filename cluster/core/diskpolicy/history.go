@@ -32,22 +32,35 @@ func LastUseOf(backups [][]byte) LastUse {
 	return LastUse{}
 }
 
-// sharesHistory reports whether the state knows all that has happened to a disk. Otherwise volumes
-// could overwrite newer data on it, or trust another history's data.
-func (p *Policy) sharesHistory(s *membership.State, d *Disk, id raid.DiskID) bool {
+// datedBy reports whether the state's history can date a disk.
+func (u LastUse) datedBy(s *membership.State) bool {
+	return u.Cluster == s.ID() && len(u.History.Marks) > 0 && !rule.Off("HISTORY_DISK")
+}
+
+// ahead reports whether the state lacks something that has happened to a disk. The node will either
+// catch up or diverge. Until then, volumes could overwrite newer data on the disk.
+func (u LastUse) ahead(s *membership.State) bool {
+	return u.datedBy(s) && u.History.Last.Index > s.Applied
+}
+
+func (u LastUse) diverges(s *membership.State) bool {
+	return u.datedBy(s) && u.History.Diverges(s.History())
+}
+
+// refuseOtherHistory refuses a disk whose history has diverged, and halts the node if hosts may be
+// using older data. The disk of a removed node that has returned from an image stops nothing.
+func (p *Policy) refuseOtherHistory(s *membership.State, d *Disk) {
 	used := d.LastUse.History
-	switch {
-	case d.LastUse.Cluster != s.ID() || len(used.Marks) == 0 || rule.Off("HISTORY_DISK"):
-		return true
-	case !used.Diverges(s.History()):
-		return used.Last.Index <= s.Applied // otherwise this node will catch up, or diverge
-	case d.LastUse.Node == p.opt.Node: // a removed node's disk must not stop the cluster
-		side := membership.Side{History: used, Nodes: []string{fmt.Sprintf("disk-%d", id)}}
+	clusterWentBack := s.History().WentBack(used) && !rule.Off("HISTORY_DISK_NEWER")
+	if clusterWentBack || d.LastUse.Node == p.opt.Node {
+		side := membership.Side{History: used, Nodes: []string{fmt.Sprintf("disk-%d", d.Ident.Disk)}}
 		p.order(Order{Disk: d, Do: Halt, Evidence: &wire.History{Own: side}})
 	}
+	discard := refusal.Command("disk", "add", d.Path, "--force")
+	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil {
+		discard = refusal.Command("disk", "replace", row.ID, d.Path, "--force")
+	}
 	p.refuse(d, "to keep its data, stop all nodes, move this node's data directory away, and run: "+
-		refusal.Command("recover", "--keep-history", "--disk", d.Path)+". To discard its data: "+
-		refusal.Command("disk", "replace", id, d.Path, "--force"),
+		refusal.Command("recover", "--keep-history", "--disk", d.Path)+". To discard its data: "+discard,
 		"it was used in another history of this cluster, before or after a restore")
-	return false
 }

@@ -8,27 +8,55 @@ import (
 	"clade/store"
 )
 
+// historyAt returns a history that ends at index, and whose second mark follows the command after.
+func historyAt(index, after uint64) membership.History {
+	return membership.History{Last: membership.Position{Index: index, Digest: after}, Marks: []membership.Mark{
+		{Position: membership.Position{Index: 1}},
+		{Position: membership.Position{Index: after + 2}, After: after},
+	}}
+}
+
 func TestADiskOfAnotherHistoryIsNotOpened(t *testing.T) {
-	at := func(index, digest uint64) membership.History {
-		return membership.History{Last: membership.Position{Index: index, Digest: digest},
-			Marks: []membership.Mark{{Position: membership.Position{Index: 1}}}}
+	const same, restored, original = 3, 2, 4
+	for name, c := range map[string]struct {
+		writer     raid.NodeID
+		after      uint64
+		uuid       byte
+		generation uint64
+		want       string
+	}{
+		"the same history":               {1, same, 1, 1, "recover d"},
+		"this node's restored disk":      {1, restored, 1, 1, "halt d, close d"},
+		"a removed node's restored disk": {2, restored, 1, 1, "close d"},
+		"another node's newer disk":      {2, original, 1, 1, "halt d, close d"},
+		"the other history has moved it": {2, original, 1, 2, "halt d, close d"},
+		"the other history has added it": {2, original, 2, 1, "halt d, close d"},
+		"a removed node has added it":    {2, restored, 2, 1, "close d"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTable(t, membership.Disk{ID: 3, Node: 1, UUID: membership.UUID{1}, AttachGen: 1})
+			x.s.Applied, x.s.Recoveries.History = 9, historyAt(9, same)
+			x.p.Use(x.now, "d", store.Identity{})
+			x.expect(0, "probe d")
+			d := x.p.At("d")
+			d.LastUse = LastUse{Cluster: cluster, Node: c.writer, History: historyAt(9, c.after)}
+			x.p.Read(x.now, x.s, d, ident(c.uuid, 3, c.generation), nil)
+			x.expect(0, c.want)
+		})
 	}
-	for _, c := range []struct {
-		writer raid.NodeID
-		digest uint64
-		want   string
-	}{{1, 1, "recover d"}, {1, 2, "halt d, close d"}, {2, 2, "close d"}} {
-		x := newTable(t, membership.Disk{ID: 3, Node: 1, UUID: membership.UUID{1}, AttachGen: 1})
-		x.s.Applied, x.s.Recoveries.History = 5, at(5, 0)
-		x.p.Use(x.now, "d", store.Identity{})
-		x.expect(0, "probe d")
-		d := x.p.At("d")
-		d.LastUse = LastUse{Cluster: cluster, Node: c.writer, History: at(6, c.digest)}
-		x.p.Read(x.now, x.s, d, ident(1, 3, 1), nil)
-		x.expect(0, "") // the node may only be lagging
-		x.s.Applied, x.s.Recoveries.History = 6, at(6, 1)
-		x.expect(0, c.want)
-	}
+}
+
+func TestADiskWaitsUntilItsNodeHasCaughtUp(t *testing.T) {
+	x := newTable(t, membership.Disk{ID: 3, Node: 1, UUID: membership.UUID{1}, AttachGen: 1})
+	x.s.Applied, x.s.Recoveries.History = 5, historyAt(5, 3)
+	x.p.Use(x.now, "d", store.Identity{})
+	x.expect(0, "probe d")
+	d := x.p.At("d")
+	d.LastUse = LastUse{Cluster: cluster, Node: 1, History: historyAt(6, 3)}
+	x.p.Read(x.now, x.s, d, ident(1, 3, 1), nil)
+	x.expect(0, "")
+	x.s.Applied, x.s.Recoveries.History = 6, historyAt(6, 3)
+	x.expect(0, "recover d")
 }
 
 func TestOnlyABackupOfThisClusterWithMarksDatesADisk(t *testing.T) {
@@ -36,7 +64,7 @@ func TestOnlyABackupOfThisClusterWithMarksDatesADisk(t *testing.T) {
 	marked := membership.History{Last: ahead.Last, Marks: []membership.Mark{{After: 98}}}
 	x := newTable(t)
 	for _, use := range []LastUse{{Cluster: cluster, History: ahead}, {History: marked}, LastUseOf([][]byte{{1}})} {
-		if !x.p.sharesHistory(x.s, &Disk{LastUse: use}, 3) {
+		if use.ahead(x.s) || use.diverges(x.s) {
 			t.Errorf("a disk waits because of %+v", use)
 		}
 	}

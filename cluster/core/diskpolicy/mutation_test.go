@@ -10,7 +10,8 @@ import (
 
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"LATE_DISK":    "TestALateRecoveryDoesNotDisplaceTheReplacementDisk",
-		"HISTORY_DISK": "TestADiskOfAnotherHistoryIsNotOpened",
+		"LATE_DISK":          "TestALateRecoveryDoesNotDisplaceTheReplacementDisk",
+		"HISTORY_DISK_NEWER": "TestADiskOfAnotherHistoryIsNotOpened",
+		"HISTORY_DISK":       "TestADiskOfAnotherHistoryIsNotOpened",
 	})
 }

@@ -374,6 +374,9 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	case !p.ours(s, d.Ident):
 		p.refuseForeign(s, d)
 		return
+	case d.LastUse.diverges(s): // first, because the other history may have added or moved the disk
+		p.refuseOtherHistory(s, d)
+		return
 	case row == nil:
 		d.Err, d.Do = "the cluster does not know it",
 			"wait: this node may not know it yet; if this message stays, the disk was removed from the cluster, "+
@@ -406,7 +409,7 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 			d.Ident.Disk, d.Ident.AttachGen, row.ID, row.AttachGen)
 		d.retryNs = now + probeAgainNs // a node that has just started may not have heard of it yet
 		return
-	case !p.sharesHistory(s, d, row.ID):
+	case d.LastUse.ahead(s):
 		return
 	}
 	d.ID, d.Gen, d.State = row.ID, row.AttachGen, Opening
