@@ -17,6 +17,7 @@ func TestMutationsOfHistories(t *testing.T) {
 		"KEEP_SIDES":       "TestKeepingAHistory",
 		"KEEP_FALLBACK":    "TestKeepingAHistory",
 		"KEEP_SHARED":      "TestKeepingAHistory",
+		"KEEP_DISGUISED":   "TestWhichHistoryAVolumeContinuesWith",
 		"HISTORY_CATCH_UP": "TestALogDoesNotCatchUpWithAnotherHistory",
 	})
 }

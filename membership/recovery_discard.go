@@ -77,16 +77,17 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 		}
 		w.Data = w.Data.Clone()
 		w.Data.Epoch = below
-		outcome := Outcome{Volume: v, Loss: loss}
-		if !shared {
-			disks := from.foreignDisks(s)
-			if loss != LossData { // the volume may be forced, and must not start from an outdated disk
-				disks = disks.Union(w.Data.Disks().Minus(from.current(&w)))
-			}
-			discards = withDiscard(discards, disks, v.ID(), below)
-			outcome.Erased = w.Data.Disks().And(disks)
-			forgetContents(&w, outcome.Erased, loss == LossData)
+		disks := from.foreignDisks(s)
+		if shared {
+			disks = from.disguisedImages(&w)
+		} else if loss != LossData { // the volume may be forced, and must not start from an outdated disk
+			disks = disks.Union(w.Data.Disks().Minus(from.current(&w)))
 		}
+		if len(disks) > 0 {
+			discards = withDiscard(discards, disks, v.ID(), below)
+		}
+		outcome := Outcome{Volume: v, Loss: loss, Erased: w.Data.Disks().And(disks)}
+		forgetContents(&w, outcome.Erased, loss == LossData)
 		s.Volumes[i] = &w
 		outcomes = append(outcomes, outcome)
 	}
@@ -104,7 +105,7 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 }
 
 // choose returns the history whose data a volume continues with. shared says that the restored side
-// has never served the volume, so that all its disks have the same history.
+// has never served the volume, so that all its disks have the same history, though not all of it.
 func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 	w := r.other.volume(v)
 	restored, original := r.other, r.kept

@@ -33,6 +33,9 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 	unadoptable := func() { theirs.Origin = &Origin{State: Flattening} }
 	below := func() { r.kept.found[2][1].LastSeq-- }
 	damagedImage := func() { *r.other.found[2][1] = FoundVolume{ID: 1, Damaged: true} }
+	laterImage := func(d raid.DiskID, epoch raid.Epoch) {
+		r.kept.found[d][1].InSyncList = &raid.InSyncList{Epoch: epoch, No: 1<<32 | 9, In: own.Whole()}
+	}
 	const (
 		keeps    = `100, erases [3], loses ""`
 		discards = `100, erases [3], loses "other_writes"`
@@ -58,10 +61,14 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 
 		"a disk has a later list":  {keeps, func() { below(); r.kept.found[2][1].InSyncList.No = 1<<32 | 1 }},
 		"a later Activate vouches": {keeps, func() { below(); r.kept.state.Recoveries.Floors[0].Epoch++ }},
-		"a disk without a list":    {keeps, func() { r.kept.found[2][1].InSyncList = nil }},
+		"a disk without a list":    {shares, func() { r.kept.found[2][1].InSyncList = nil }},
 		"a disk that is not used":  {keeps, func() { delete(r.kept.found[2], 1); own.Data.Member(2).Since = 0 }},
 		"a disk lacks its epoch":   {shares, func() { own.Data.Member(2).Since = 2 }},
 		"a disk has lost it":       {shares, func() { delete(r.kept.found[2], 1) }},
+
+		"images of different times": {tooFew, func() { laterImage(1, 1) }},
+		"the other side's is later": {keeps, func() { laterImage(3, 1) }},
+		"ours has an unknown epoch": {shares, func() { laterImage(1, 2) }},
 
 		"too few disks":     {adopts, outnumbered},
 		"a clone of theirs": {lost, func() { outnumbered(); unadoptable() }},
@@ -96,7 +103,11 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"an image of theirs is damaged": {shares, func() { split(); damagedImage() }},
 		"after an epoch of their own":   {lost, func() { split(); damagedImage(); theirs.Data.LastActive++ }},
 		"or one that is not logged":     {lost, func() { split(); damagedImage(); r.atFork = nil }},
-		"only they have fenced two": {tooFew, func() {
+		"only they have fenced one": {`100, erases [3], loses ""`, func() {
+			split()
+			r.kept.found[3][1].InSyncList = nil
+		}},
+		"only they have fenced two": {lost, func() {
 			split()
 			r.kept.found[2][1].InSyncList, r.kept.found[3][1].InSyncList = nil, nil
 		}},

@@ -156,18 +156,42 @@ func (b *branch) holds(v *Volume, disks raid.DiskSet) bool {
 
 // current returns the in-sync disks of a volume whose contents do not contradict this history.
 func (b *branch) current(v *Volume) raid.DiskSet {
-	floor := b.state.Floor(v.ID())
+	floor, newest := b.state.Floor(v.ID()), b.newestList(v)
 	outdated := func(d raid.DiskID) bool {
 		x, since := b.found[d][v.ID()], v.Data.Member(d).Since
 		if x == nil {
 			return since != 0
 		}
-		behind := floor.Above(v.Data, d, &raid.Report{Start: x.Fence, EndSeq: x.LastSeq, InSyncList: x.InSyncList})
-		ahead := x.InSyncList != nil && x.InSyncList.Epoch > v.Data.LastActive
-		unstarted := !b.own.Has(d) && x.started() < since // its fence may be from the other history
-		return x.Damaged || x.Fence < since || unstarted || behind || ahead
+		report := &raid.Report{Start: x.started(), EndSeq: x.LastSeq, InSyncList: x.InSyncList}
+		behind := floor.Above(v.Data, d, report) || newest.RevealsImage(d, x.started(), x.InSyncList)
+		ahead := x.started() > v.Data.LastActive
+		return x.Damaged || x.Fence < since || behind || ahead
 	}
-	return slices.DeleteFunc(slices.Clone(v.Whole()), outdated)
+	return slices.DeleteFunc(v.Whole().Minus(b.disguisedImages(v)), outdated)
+}
+
+// disguisedImages returns the disks of the other history that have not started their last epoch in
+// this one. A takeover recognizes such an image by its fence, but the other history may have raised
+// the fence, because it reuses the numbers of epochs.
+func (b *branch) disguisedImages(v *Volume) (out raid.DiskSet) {
+	for _, m := range v.Data.Members {
+		x := b.found[m.Disk][v.ID()]
+		if x != nil && !x.Damaged && !b.own.Has(m.Disk) && x.started() < m.Since && !rule.Off("KEEP_DISGUISED") {
+			out = out.With(m.Disk)
+		}
+	}
+	return out
+}
+
+// newestList returns the newest in-sync list of a volume on this history's own disks, or nil.
+func (b *branch) newestList(v *Volume) (newest *raid.InSyncList) {
+	for _, d := range v.Whole().And(b.own) {
+		x := b.found[d][v.ID()]
+		if x != nil && x.started() <= v.Data.LastActive && x.InSyncList.Compare(newest) > 0 {
+			newest = x.InSyncList
+		}
+	}
+	return newest
 }
 
 // complete reports whether all in-sync disks of a volume were found undamaged, on either side.

@@ -209,11 +209,15 @@ func (r *restorer) recoverCluster() (possible bool) {
 		if slices.ContainsFunc(chosen.Outcomes, needlessLoss) {
 			continue // the other history must save it
 		}
+		possible = true
 		for i, x := range chosen.Copy.State.Fates(f) {
 			w.note("volume %d: loss %q without disks %v", x.ID, x.Loss, x.Missing)
 			lostWithSide := chosen.Outcomes != nil && chosen.Outcomes[i].Loss == membership.LossData
 			if x.Loss == membership.LossData || lostWithSide {
-				return r.giveUp(r.ledgers[i], "the recovery loses it")
+				possible = r.giveUp(r.ledgers[i], "the recovery loses it")
+				r.ledgers[i].discardOriginal()
+				r.ledgers[i].discardRestored()
+				continue
 			}
 			if x.Loss == membership.LossNewer && !r.ledgers[i].intact {
 				r.ledgers[i].discardOriginal()
@@ -227,7 +231,10 @@ func (r *restorer) recoverCluster() (possible bool) {
 		r.recovery.founded++
 		r.recovery.settle(machines, f.Cluster, s, snap)
 		w.heal()
-		return true
+		if !possible { // hosts keep reading: a volume that is served nevertheless must not mix its disks
+			w.sleep(2 * meetNs)
+		}
+		return possible
 	}
 	w.fail("no machine's history can be kept")
 	return false

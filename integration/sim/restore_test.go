@@ -62,6 +62,20 @@ func TestReplacedNodesReturnFromImages(t *testing.T) {
 	}, "cluster recovered")
 }
 
+// The only trace of the original history is on the disks of a machine that is reinstalled afterwards.
+func TestAReinstalledMachineRevealsTheOriginalHistory(t *testing.T) {
+	var total totals
+	total.run(t, 10000270120001, options{features: featRestore | featMove, only: true})
+	total.expect(t, "cluster recovered")
+}
+
+// The restored side has fenced images of different times for an epoch that the original one has used.
+func TestImagesOfDifferentTimesAreNotMixed(t *testing.T) {
+	var total totals
+	total.run(t, 10000270119525, options{features: featRestore | featMachines, only: true})
+	total.expect(t, "volume needs its backup")
+}
+
 // The images are taken under load, so they end with a write that may be uncommitted.
 func TestImagesOfMostDisksAreAccepted(t *testing.T) {
 	expectRestores(t, []uint64{1}, 2, 1, func(hosts []*host) restorePlan {
