@@ -52,6 +52,9 @@ const (
 	remadeImage
 	supersededEvidence
 	staleImage
+	needsBackup
+	damagedImage
+	rewoundClone
 	exemptionKinds
 )
 
@@ -97,6 +100,9 @@ var exemptionNames = [exemptionKinds]string{
 	remadeImage:          "restored disk repeats a migration that has ended",
 	supersededEvidence:   "newer writes are on a node that refuses to start",
 	staleImage:           "image of a stale disk lacks earlier writes",
+	needsBackup:          "restore leaves no complete copy of a volume",
+	damagedImage:         "volume is given up because its images report damage",
+	rewoundClone:         "clone is rewound to an origin that may be deleted",
 }
 
 // exemptions counts how often each exemption has applied.

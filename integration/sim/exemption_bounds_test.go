@@ -27,7 +27,7 @@ var usualPercent = map[exemption]float64{
 }
 
 // restorePercent replaces usualPercent for seeds with restores, most of which may fork.
-var restorePercent = map[exemption]float64{remadeVolume: 30, untrustedDisk: 35, twoHistories: 80}
+var restorePercent = map[exemption]float64{remadeVolume: 30, untrustedDisk: 35, twoHistories: 80, needsBackup: 15}
 
 // excessiveExemptions describes the exemptions that too many runs have used. Any change to the
 // product gives the seeds new histories, so an excess counts only if chance cannot explain it.

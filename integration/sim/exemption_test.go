@@ -208,6 +208,29 @@ var finalExemptions = map[exemption]exemptionCase{
 		}
 		return excused(4, 1, forever) || excused(5, 0, forever) || excused(5, 1, 0)
 	}),
+	needsBackup: predicateCase(func(b *badState, legal bool) bool {
+		return (&ledger{w: b.w, intact: !legal}).mayNeedBackup()
+	}),
+	damagedImage: predicateCase(func(b *badState, legal bool) bool {
+		if legal {
+			return (&ledger{w: b.w}).stoppedByDamage(raid.ReportsDamage)
+		}
+		return (&ledger{w: b.w, forced: true}).stoppedByDamage(raid.ReportsDamage) ||
+			(&ledger{w: b.w}).stoppedByDamage("it cannot be reached")
+	}),
+	rewoundClone: predicateCase(func(b *badState, legal bool) bool {
+		excused := func(unflattened, doomed bool) bool {
+			parent, clone := b.w.history.volume(0, 8), b.w.history.volume(0, 9)
+			parent.moments.byID = map[string]*moment{"s": {doomed: doomed}}
+			clone.origin = &origin{parent: parent, snapshot: "s"}
+			clone.losses = lossHistory{mapped: true, rewound: true, unflattened: unflattened}
+			return clone.mayFail(b.w.history, nil, nil)
+		}
+		if legal {
+			return excused(true, true)
+		}
+		return excused(true, false) || excused(false, true)
+	}),
 	twoHistories: {"has lost write", func(t *testing.T, legal bool) (string, *exemptions) {
 		r := restoreStory(t, 2, 1, 1, func(hosts []*host) restorePlan {
 			if !legal {

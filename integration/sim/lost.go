@@ -69,7 +69,7 @@ func (l *lossHistory) wrote(lba uint64, v *raid.Volume) {
 // the command may need a block of such a row. A row has no holes once all its blocks have been
 // written since the force. A write may fail only if it covers part of a block.
 func (v *volumeHistory) mayBeLost(h *history, c *dataCopy, b []byte) bool {
-	lost := b[offATACmd]&ataBad == ataStatusErr && b[offATAErr] == ataErrorUNC && v.mayFail(c, h.sender)
+	lost := b[offATACmd]&ataBad == ataStatusErr && b[offATAErr] == ataErrorUNC && v.mayFail(h, c, h.sender)
 	if lost && c.write() { // it may have been executed before, and may be again
 		c.answered, c.closedNs = false, h.lastNs
 	}

@@ -120,7 +120,7 @@ func (q *nvmeConn) judgeError(c *dataCopy, status nvme.Status) {
 	case status == nvme.ReservationConflict && q.mayConflict(c):
 		w.count.hit("NVMe reservation conflict")
 		c.eligible = c.eligible && c.command == nvme.OpDataset
-	case status == nvme.ReadError && mv != nil && w.history.exempt.when(lostData, v.mayFail(c, mv.Data)):
+	case status == nvme.ReadError && mv != nil && w.history.exempt.when(lostData, v.mayFail(w.history, c, mv.Data)):
 		c.closedNs = w.sched.nowNs
 	default:
 		q.fail("N6: command %#x of lba %d+%d fails: %v", c.command, c.lba, c.sectors, status)

@@ -102,14 +102,18 @@ func (r *restorer) giveUpDamaged() (found bool) {
 		return false
 	}
 	for i, v := range report.Judge(leader.node.View(leader.now())).Volumes {
-		damaged := strings.HasPrefix(v.Suspended, owner.TooFewIntact) ||
-			strings.HasSuffix(v.Suspended, raid.ReportsDamage)
-		if l := r.ledgers[i]; v.WentBack == nil && !l.forced && damaged {
+		if l := r.ledgers[i]; v.WentBack == nil && l.stoppedByDamage(v.Suspended) {
 			r.giveUp(l, v.Suspended)
 			found = true
 		}
 	}
 	return found
+}
+
+// stoppedByDamage takes the reason why status says that the volume is not served.
+func (l *ledger) stoppedByDamage(reason string) bool {
+	damaged := strings.HasPrefix(reason, owner.TooFewIntact) || strings.HasSuffix(reason, raid.ReportsDamage)
+	return l.w.history.exempt.when(damagedImage, damaged && !l.forced)
 }
 
 func (w *world) findProcess(matches func(*process) bool) *process {
@@ -133,11 +137,13 @@ func (r *restorer) decide(what string) {
 // giveUp accepts that a volume has to come from a backup, unless it is known to be intact.
 func (r *restorer) giveUp(l *ledger, why string) bool {
 	r.decide("volume needs its backup")
-	if l.intact {
+	if !l.mayNeedBackup() {
 		r.fail(fmt.Sprintf("volume %d must have a complete copy, but %s", l.vol, why))
 	}
 	return false
 }
+
+func (l *ledger) mayNeedBackup() bool { return l.w.history.exempt.when(needsBackup, !l.intact) }
 
 func (r *restorer) ask(p *process, request wire.AdminRequest) (reply *wire.AdminReply) {
 	p.ask(request, func(x wire.AdminReply) { reply = &x })

@@ -55,13 +55,14 @@ func (v *volumeHistory) salvaged() bool {
 }
 
 // mayFail reports whether a command may end with a medium error. now is the sender's state.
-func (v *volumeHistory) mayFail(c *dataCopy, now *raid.Volume) bool {
+func (v *volumeHistory) mayFail(h *history, c *dataCopy, now *raid.Volume) bool {
 	l := &v.losses
 	switch {
 	case !l.mapped:
 		return l.affects(c, now)
 	case l.survey == nil:
-		return l.forced || (l.unflattened && v.origin.doomed()) || (v.origin != nil && v.origin.parent.salvaged())
+		return l.forced || (v.origin != nil && v.origin.parent.salvaged()) ||
+			h.exempt.when(rewoundClone, l.unflattened && v.origin.doomed())
 	}
 	for block, needsOld := range c.blocks() {
 		if x := l.survey.live[block]; x == mapLost || (x == dataLost && needsOld) {

@@ -41,22 +41,8 @@ func TestWhichErrorsASurveyPermits(t *testing.T) {
 		"partial write of lost data": {dataCopy{lba: 8, sectors: 7, values: write}, true},
 		"write below a lost map":     {dataCopy{lba: 16, sectors: 8, values: write}, true},
 	} {
-		if v.mayFail(&c.command, nil) != c.mayFail {
+		if v.mayFail(&history{}, &c.command, nil) != c.mayFail {
 			t.Errorf("%s: may fail is %v", name, !c.mayFail)
-		}
-	}
-}
-
-func TestARewoundCloneMayFailOnlyWithoutItsOrigin(t *testing.T) {
-	for _, c := range []struct{ unflattened, doomed, want bool }{
-		{true, true, true}, {true, false, false}, {false, true, false},
-	} {
-		parent := &volumeHistory{}
-		parent.moments.byID = map[string]*moment{"s": {doomed: c.doomed}}
-		clone := &volumeHistory{origin: &origin{parent: parent, snapshot: "s"},
-			losses: lossHistory{mapped: true, rewound: true, unflattened: c.unflattened}}
-		if got := clone.mayFail(nil, nil); got != c.want {
-			t.Errorf("%+v: a request may fail: %t", c, got)
 		}
 	}
 }
