@@ -254,6 +254,22 @@ func (f *forming) needsLost(v *raid.Volume, x *row, writes ...*request) bool {
 	return x.pass == f.pass && f.encoder.oldNeeded(v, x)&x.lost != 0
 }
 
+// firstConflict returns the first write that needs lost blocks of a row only in one batch with the
+// earlier writes, or nil. For example, one write must keep the row's parities, and another must
+// discard them.
+func (f *forming) firstConflict(v *raid.Volume, x *row, writes []*request) *request {
+	needsLostAlone := func(r *request) bool { return f.needsLost(v, x, r) }
+	if slices.ContainsFunc(writes, needsLostAlone) || rule.Off("LOST_CONFLICT") {
+		return nil
+	}
+	for i, r := range writes {
+		if slices.Contains(r.rows, x) && f.needsLost(v, x, writes[:i+1]...) {
+			return r
+		}
+	}
+	return nil
+}
+
 // makeBatch gives writes their seq and sends them. From now on the seq is never reused in this
 // epoch (A.4.2).
 func (o *Owner) makeBatch(take []*request) {

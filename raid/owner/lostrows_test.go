@@ -1,6 +1,7 @@
 package owner_test
 
 import (
+	"slices"
 	"testing"
 
 	. "clade/raid"
@@ -149,4 +150,41 @@ func TestNoParityIsDiscardedWhileADiskIsStale(t *testing.T) {
 	}
 	tr.disk(diskC).Mend()
 	w.restart().mustRead(3, 9)
+}
+
+// beginIO admits a write that fills its range with val.
+func (w *tracedOwner) beginIO(io *IO, val byte) uint64 {
+	w.tr.tokens++
+	io.Token, io.Data = w.tr.tokens, slices.Repeat([]byte{val}, io.Bytes)
+	w.o.Write(w.tr.now, io)
+	return io.Token
+}
+
+// writesThatConflictInALostRowAreSeparated (LOST_CONFLICT): a row has lost two data blocks. A new
+// block can be stored beside them with a parity, and a lost block can be overwritten without one.
+// One batch cannot do both.
+func writesThatConflictInALostRowAreSeparated(t testing.TB) {
+	tr := newTrace(t, Layout{K: 3, M: 1, UnitBytes: BlockBytes})
+	w := tr.serve()
+	w.write(1, 1)
+	w.write(2, 1)
+	tr.pass(second)
+	for _, d := range []DiskID{diskB, diskC} {
+		tr.applyOn(d)
+		tr.disk(d).Spoil(0)
+	}
+	w = w.restart()
+	w.o.RecordLostRows(true)
+	w.o.Scrub(tr.now)
+	tr.until("the loss is recorded", func() bool { return tr.v.LostRows == 1 })
+	tr.pass(5 * second)
+	fresh := w.beginIO(&IO{Bytes: BlockBytes, Fresh: []uint64{0}}, 7)
+	restoring := w.begin(2, 8)
+	tr.pass(second)
+	w.mustAck(fresh, 0, 7)
+	if d := w.done[restoring]; d.Kind != DoneDropped {
+		t.Fatalf("the second write ends with %+v", d)
+	}
+	w.write(2, 8)
+	w.mustRead(0, 7)
 }

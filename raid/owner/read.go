@@ -218,19 +218,23 @@ func (o *Owner) fetchFailed(f *fetch) {
 			x.lost = x.lost.With(role)
 		}
 	}
-	o.forming.stream.wait.suspend() // a write that it holds back may overwrite the lost blocks
 	rows, _ := batchCapacity(o.disks)
-	if !o.forming.needsLost(o.v, x, o.queue.first(o.forming.rowsFor(rows), o.cfg.BatchBytesMax)...) {
+	cand := o.queue.first(o.forming.rowsFor(rows), o.cfg.BatchBytesMax)
+	if !o.forming.needsLost(o.v, x, cand...) {
 		return
 	}
+	conflicting := o.forming.firstConflict(o.v, x, cand)
 	era := o.queue.era
 	o.queue.writes = slices.DeleteFunc(o.queue.writes, func(r *request) bool {
-		if !slices.Contains(r.rows, x) || !o.forming.needsLost(o.v, x, r) {
+		if r != conflicting && (!slices.Contains(r.rows, x) || !o.forming.needsLost(o.v, x, r)) {
 			return false
 		}
 		stuck := r.in(x, o.geo)
 		r.leave()
 		result := kind
+		if r == conflicting {
+			result = raid.DoneDropped // the host repeats the write after the earlier ones
+		}
 		if unconfirmed && o.forming.encoder.writesBesideHoles(o.v) && x.torn()&x.lost == 0 {
 			o.scrub.doubt(x.key, o.now)
 			result = raid.DoneDropped // the host repeats the write, which reads the row again

@@ -68,12 +68,9 @@ func (w *stripeWait) expired(nowNs int64) bool {
 	if w.untilNs == 0 || nowNs < w.untilNs || rule.Off("STRIPE_TIMEOUT") {
 		return false
 	}
-	w.suspend()
+	*w = stripeWait{skipBytes: stripeSkipBytes}
 	return true
 }
-
-// suspend turns the wait off for the next stripeSkipBytes.
-func (w *stripeWait) suspend() { *w = stripeWait{skipBytes: stripeSkipBytes} }
 
 // wholeStripes returns the queue's first writes (cand) without those that wait for their stripe.
 func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
@@ -86,6 +83,10 @@ func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 		return cand
 	}
 	n := beforeLastStripe(geo, cand)
+	if slices.ContainsFunc(cand[n:], (*request).touchesLostRow) && !rule.Off("STRIPE_LOST") {
+		// An earlier write may need this one to overwrite the rest of a lost block.
+		return cand
+	}
 	if len(cand) < len(f.queue.writes) { // the batch is full, and the next one may complete the stripe
 		return cand[:cmp.Or(n, len(cand))]
 	}
@@ -142,6 +143,10 @@ func beforeLastStripe(g *raid.Geometry, writes []*request) int {
 		end = writes[n].offset
 	}
 	return n
+}
+
+func (r *request) touchesLostRow() bool {
+	return slices.ContainsFunc(r.rows, func(x *row) bool { return x.lost != 0 })
 }
 
 func (r *request) end() uint64 { return r.offset + uint64(r.bytes) }

@@ -116,3 +116,24 @@ func (s *blockStream) waitsOnce(t *testing.T, wantNs int64) {
 		}
 	}
 }
+
+// aLostRowEndsTheWaitForAStripe (STRIPE_LOST): two writes of a short stream together overwrite a
+// lost block. The second one reaches into an incomplete stripe, which waits for the first one.
+func aLostRowEndsTheWaitForAStripe(t testing.TB) {
+	tr := newTrace21(t)
+	w := tr.serve()
+	w.write(3, 1)
+	tr.pass(second)
+	w = tr.giveUp(false, diskB, diskC)
+	tr.blank(diskB)
+	tr.blank(diskC)
+	tr.serves(w)
+	tr.until("all disks are in sync", func() bool { return tr.inSync(diskA, diskB, diskC) })
+	const half = BlockBytes / 2
+	first := w.beginIO(&IO{Offset: 0, Bytes: 3*BlockBytes + half}, 2)
+	rest := w.beginIO(&IO{Offset: 3*BlockBytes + half, Bytes: half + BlockBytes}, 2)
+	tr.pass(second)
+	w.mustAck(first, 2, 2)
+	w.mustAck(rest, 4, 2)
+	w.mustRead(3, 2)
+}

@@ -26,6 +26,8 @@ func init() {
 		{"LOST_WRITABLE", lostRowsOutlastARestart},
 		{"LOST_AVOIDED", aNewBlockIsNotStoredWithoutParity},
 		{"LOST_CONFIRMED", aTransientErrorCostsNoParity},
+		{"STRIPE_LOST", aLostRowEndsTheWaitForAStripe},
+		{"LOST_CONFLICT", writesThatConflictInALostRowAreSeparated},
 	}...)
 }
 
