@@ -277,8 +277,13 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			o.leave(x, x.away.dropText)
 		case x.inJ && m.InSync:
 			x.inJ, x.away.missed, x.away.inSyncNs = false, nil, o.now
+			x.outdated = rowSet{}
 			o.scrub.outage = scrubOutage{}
-			if o.forcedResync.filled(o.joins.of(x), o.v) {
+			j := o.joins.of(x)
+			if j != nil {
+				j.parities.discardStale()
+			}
+			if o.forcedResync.filled(j, o.v) {
 				o.scrub.request()
 			}
 			o.endJoin(x)

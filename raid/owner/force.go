@@ -59,7 +59,9 @@ func (r *forcedResync) mayResync(x *disk, l disks, joining joins, v *raid.Volume
 	}
 	s := v.Member(x.id).Stale
 	for _, y := range l {
-		if y == x || y.inSync || !y.link.up {
+		// The InSync of a disk in W may still apply, even if the disk is unreachable.
+		pending := y.inW && !rule.Off("FORCE_OLD_PENDING")
+		if y == x || y.inSync || (!y.link.up && !pending) {
 			continue
 		}
 		t := v.Member(y.id).Stale
@@ -157,8 +159,8 @@ func (p *outdatedParities) note(y *disk, extent uint32, blocks []uint32) {
 }
 
 // discardStale makes the resyncs of stale disks replace those parities, even if they have missed
-// no write. It is called when the join can no longer be preempted: until then, such a disk may
-// return, and save the current data.
+// no write. It is called when the old data is in sync, or when the owner ends and cannot know that.
+// Until then, such a disk may still save the current data.
 func (p *outdatedParities) discardStale() {
 	for y, rows := range p.stale {
 		y.outdated.addAll(rows)

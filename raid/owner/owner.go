@@ -462,7 +462,11 @@ func (o *Owner) die(why string) {
 	o.state = raid.OwnerDead
 	o.queue.end()
 	for _, j := range o.joins {
-		j.x.away.restoreMissed(j.missed) // for the next owner, see Missed: the disk may lack all that was to be copied
+		// For the next owner, see Missed: the disk may lack all that was to be copied.
+		j.x.away.restoreMissed(j.missed)
+		if j.x.inW && !rule.Off("FORCE_OLD_DEAD") { // its InSync may apply, or have applied
+			j.parities.discardStale()
+		}
 	}
 	o.joins, o.copies = nil, nil
 	o.event(raid.OwnerEvent{Kind: raid.EventDead, Text: why})

@@ -201,7 +201,6 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 	}
 	// Commits wait for it from now on; InSync is proposed only when it has caught up (B: C8).
 	x.inW = true
-	j.parities.discardStale()
 	o.lists.removalStored = false
 	if rule.Off("R2") {
 		x.list.named = true

@@ -1,6 +1,7 @@
 package owner_test
 
 import (
+	"slices"
 	"testing"
 
 	. "clade/raid"
@@ -10,6 +11,8 @@ func init() {
 	stories = append(stories, story{"FORCE_WITNESS", staleParitiesAreNotTrusted},
 		story{"FORCE_OLD_STALE", oldDataOutdatesAnAbsentParity},
 		story{"FORCE_OLD_UNMARKED", aLaterOwnerRebuildsAnAbsentParity},
+		story{"FORCE_OLD_PENDING", oldDataWaitsForADelayedInSync},
+		story{"FORCE_OLD_DEAD", aDeadOwnerOutdatesAnAbsentParity},
 		story{"FORCE_OLD_AGAIN", oldDataSurvivesAFailoverOfAShortVolume})
 }
 
@@ -121,9 +124,9 @@ func TestAPartlyResyncedParityIsNotTrusted(t *testing.T) {
 	tr.rightOrLost(w)
 }
 
-// keepOldDataOfDisk2 lets disk 2 miss a write. The absent disks leave afterwards, with every write.
-// The volume is then forced to use old data, and disk 2 returns.
-func (tr *trace) keepOldDataOfDisk2(absent DiskSet, gone ...DiskID) *tracedOwner {
+// forceOldDataOfDisk2 lets disk 2 miss a write. The absent disks leave afterwards, with every
+// write. The volume is then forced to use old data.
+func (tr *trace) forceOldDataOfDisk2(absent DiskSet, gone ...DiskID) *tracedOwner {
 	o := tr.serve()
 	o.write(0, 1)
 	o.write(1, 1)
@@ -134,7 +137,12 @@ func (tr *trace) keepOldDataOfDisk2(absent DiskSet, gone ...DiskID) *tracedOwner
 	for _, d := range absent {
 		tr.leaveOut(d, tr.v.InSync().Without(d))
 	}
-	w := tr.giveUp(true, gone...)
+	return tr.giveUp(true, gone...)
+}
+
+// keepOldDataOfDisk2 also lets disk 2 return.
+func (tr *trace) keepOldDataOfDisk2(absent DiskSet, gone ...DiskID) *tracedOwner {
+	w := tr.forceOldDataOfDisk2(absent, gone...)
 	tr.restore(2)
 	tr.until("disk 2 is in sync", func() bool { return tr.v.InSync().Has(2) })
 	return w
@@ -175,5 +183,63 @@ func oldDataSurvivesAFailoverOfAShortVolume(t testing.TB) {
 	w := tr.takeover()
 	tr.bringBack(5, DiskSet{2, 4, 5})
 	tr.bringBack(6, DiskSet{2, 4, 5, 6})
+	expectNoMix(t, w)
+}
+
+// shelveInSync forces a 2+2 volume to use old data. Disk 2 has missed a write, disk 4 has the
+// parity of that write, and only disk 1 is in sync. Disk d returns, and Raft delays its InSync.
+func (tr *trace) shelveInSync(d DiskID) *tracedOwner {
+	w := tr.forceOldDataOfDisk2(DiskSet{4}, 3)
+	w.shelve = func(c VolumeCommand) bool { return c.Kind != CmdActivate }
+	tr.restore(d)
+	isInSync := func(c VolumeCommand) bool { return c.Kind == CmdInSync }
+	tr.until("InSync is proposed", func() bool { return slices.ContainsFunc(w.pending, isInSync) })
+	return w
+}
+
+// Disk 4 is unreachable for a moment while its InSync is in flight. If disk 2 kept its old block
+// meanwhile, disk 4 would be in sync with the parity of the new block.
+func oldDataWaitsForADelayedInSync(t testing.TB) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	tr.memory = true
+	w := tr.shelveInSync(4)
+	w.cut(4)
+	tr.restore(2)
+	tr.pass(50 * ms)
+	w.connect(4)
+	w.shelve = nil
+	tr.until("both disks are in sync", func() bool { return tr.inSync(1, 2, 4) })
+	w = w.restart()
+	tr.leaveOut(1, DiskSet{2, 4})
+	w.mustRead(0, 1)
+	w.mustRead(1, 7)
+}
+
+// Disk 2 fails before its old data is used, so disk 4 can still save the current data.
+func TestOldDataThatIsNeverUsedCostsNoAbsentParity(t *testing.T) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	tr.memory = true
+	w := tr.shelveInSync(2)
+	tr.lose(2)
+	w.pending, w.shelve = nil, nil
+	tr.bringBack(4, DiskSet{1, 4})
+	w.mustRead(1, 7)
+	tr.bringBack(2, DiskSet{1, 2, 4})
+	w.restart().mustRead(1, 7)
+}
+
+// The owner ends before it learns that disk 2 is in sync. The next owner inherits its list of the
+// blocks that disk 4 has missed.
+func aDeadOwnerOutdatesAnAbsentParity(t testing.TB) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: 4096})
+	tr.memory = true
+	w := tr.shelveInSync(2)
+	w.o.Release(tr.now)
+	tr.until("the owner has ended", func() bool { return w.o.State() == OwnerDead })
+	w.shelve = nil
+	tr.until("disk 2 is in sync", func() bool { return tr.inSync(1, 2) })
+	w = w.restart()
+	tr.bringBack(4, DiskSet{1, 2, 4})
+	tr.leaveOut(1, DiskSet{2, 4})
 	expectNoMix(t, w)
 }
