@@ -43,10 +43,16 @@ func (w *world) emptyJournals() {
 
 // rotMuch damages data all over one disk, of which no volume has the only copy.
 func (w *world) rotMuch() {
+	// Earlier corruption may still be unrepaired. Corrupting a further node could then exceed what
+	// a row tolerates. Runs with migrations always keep to the victims.
+	corrupted := slices.ContainsFunc(w.hosts, func(h *host) bool {
+		return slices.ContainsFunc(h.disks, func(d *hostDisk) bool { return d.rotten })
+	})
+	victimsOnly := w.shape.damage && (corrupted || w.shape.rates[faultEmpty] > 0)
 	var bearable []*hostDisk
 	for _, h := range w.hosts {
-		if w.shape.damage && w.shape.rates[faultEmpty] > 0 && !w.atlas.victim(h.index) {
-			continue // moves write whole regions, so a victim's rot would soon meet this in one row
+		if victimsOnly && !w.atlas.victim(h.index) {
+			continue
 		}
 		for _, d := range h.disks {
 			only := func(v *membership.Volume) bool { return v.Data.Layout.M == 0 && v.Data.Member(d.id) != nil }
