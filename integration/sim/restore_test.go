@@ -62,14 +62,14 @@ func TestReplacedNodesReturnFromImages(t *testing.T) {
 	}, "cluster recovered")
 }
 
-// The only trace of the original history is on the disks of a machine that is reinstalled afterwards.
+// Only the disks of a machine that is reinstalled afterwards hold the original history.
 func TestAReinstalledMachineRevealsTheOriginalHistory(t *testing.T) {
 	var total totals
 	total.run(t, 10000270120001, options{features: featRestore | featMove, only: true})
 	total.expect(t, "cluster recovered")
 }
 
-// The restored side has fenced images of different times for an epoch that the original one has used.
+// The restored side has fenced such images for an epoch that the original side has used too.
 func TestImagesOfDifferentTimesAreNotMixed(t *testing.T) {
 	var total totals
 	total.run(t, 10000270119525, options{features: featRestore | featMachines, only: true})
