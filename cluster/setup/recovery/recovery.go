@@ -192,7 +192,12 @@ func (r *Recovery) Found() error {
 				Witness: n.Witness, Seeds: seeds}}}
 		for _, d := range m.Disks {
 			if row := s.DiskUUID(d.Ident.UUID); row != nil {
-				all[i].Disks[d.Path] = store.Identity{Cluster: f.Cluster, UUID: row.UUID, Disk: row.ID, AttachGen: row.AttachGen}
+				id := store.Identity{Cluster: f.Cluster, UUID: row.UUID, Disk: row.ID, AttachGen: row.AttachGen}
+				// A forgotten spare keeps its number. Otherwise its node would delete its shards.
+				if !row.KnownAs(d.Ident.Disk) {
+					id.Disk = d.Ident.Disk
+				}
+				all[i].Disks[d.Path] = id
 			}
 		}
 	}
