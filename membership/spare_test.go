@@ -31,6 +31,21 @@ func TestASpareDiskTakesThePlaceOfALostOne(t *testing.T) {
 	}
 }
 
+// A spare's header has no number yet, its own, or the one that it took over. With any other number,
+// it has replaced a disk in a history that the state has forgotten.
+func TestTheNumbersThatASpareIsKnownBy(t *testing.T) {
+	m := spared(t)
+	if m.s.Disk(9).KnownAs(3) {
+		t.Error("an unused disk is known by the number of the lost one")
+	}
+	m.must(1, &UseSpare{Disk: 3, Gen: 1, Spare: 9, SpareGen: 1})
+	for id, want := range map[raid.DiskID]bool{0: true, 3: true, 9: true, 2: false} {
+		if got := m.s.Disk(3).KnownAs(id); got != want {
+			t.Errorf("with number %d in its header: %t", id, got)
+		}
+	}
+}
+
 func TestWhatIsNoSpareDisk(t *testing.T) {
 	for name, c := range map[string]struct {
 		cmd    UseSpare

@@ -98,6 +98,9 @@ type DiskUse struct {
 	Volumes []string    `json:"volumes,omitempty"` // that count on it
 	// Keeps says that the disk holds orphaned data: see membership.State.Orphaned.
 	Keeps bool `json:"keeps,omitempty"`
+	// ForgottenSpare says that the disk has replaced another, but the cluster knows it by its own
+	// number. It may hold the only current shards of that other disk.
+	ForgottenSpare bool `json:"forgotten_spare,omitempty"`
 }
 
 // Joined is what a new member needs to know.

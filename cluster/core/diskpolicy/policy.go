@@ -394,8 +394,8 @@ func (p *Policy) admit(now int64, s *membership.State, d *Disk) {
 	case !row.KnownAs(d.Ident.Disk):
 		// Attaching does not renumber it, because its shards may be the only current ones.
 		p.refuse(d, "wait: this node may not know that yet. If this message stays, and a volume lacks data, "+
-			"run clade recover with this disk connected; otherwise erase the disk: "+
-			refusal.Command("disk", "replace", row.ID, d.Path, "--force"),
+			"run clade recover with this disk alone, on a machine that cannot reach the cluster; "+
+			"otherwise erase the disk: "+refusal.Command("disk", "replace", row.ID, d.Path, "--force"),
 			"it has replaced disk %d as a spare, but the cluster knows it as disk %d", d.Ident.Disk, row.ID)
 		d.retryNs = now + probeAgainNs
 		return

@@ -401,15 +401,12 @@ func (m *Manager) askOfOwn(ctx context.Context, p *diskformat.Device, replace ra
 	}
 	refused, err := inbox.Ask(ctx, m.opt.Inbox, func() error {
 		u := diskformat.UseOf(m.opt.Node.State(), p.Ident, p.Has)
-		if u.Disk != 0 && !m.opt.Node.State().Disk(u.Disk).KnownAs(p.Ident.Disk) {
-			return keepForgottenSpare(p, u.Disk, replace)
+		if u.Disk != 0 && u.Disk == replace {
+			p.JudgeReplacement(u)
+			return nil
 		}
-		if u.Disk != 0 && (u.Disk == replace || (copied && m.byID[u.Disk] != nil)) {
+		if u.Disk != 0 && copied && m.byID[u.Disk] != nil && !u.ForgottenSpare {
 			p.Unneeded()
-			if u.Keeps && u.Disk == replace {
-				p.Keep(fmt.Sprintf("to delete them: %s, then clade disk forget %d",
-					refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk))
-			}
 			return nil
 		}
 		have := "clade status says why it is not in use"
@@ -419,16 +416,4 @@ func (m *Manager) askOfOwn(ctx context.Context, p *diskformat.Device, replace ra
 		return p.Judge(u, have)
 	})
 	return cmp.Or(err, refused)
-}
-
-// keepForgottenSpare protects a disk that has replaced another, although the cluster still knows it
-// by its own number. It may hold the only current shards of that other disk.
-func keepForgottenSpare(p *diskformat.Device, known, replace raid.DiskID) error {
-	const use = "to use that data, stop all nodes, and run clade recover with this disk connected"
-	p.Keep(use)
-	if replace == known {
-		return nil
-	}
-	return refusal.New(use+"; to erase it: "+refusal.Command("disk", "replace", known, p.Path, "--force"),
-		"disk %s holds %s", p.Path, p.Holds)
 }

@@ -192,9 +192,9 @@ func (p *Device) Unneeded() { p.dies, p.have = nil, "" }
 // onlyCopy says of a disk that it keeps something.
 const onlyCopy = "may have the only copy of data that clade recover orphaned"
 
-// Keep notes that the cluster may have forgotten data on the disk, so that the operator has to name the disk, too. have says how to use or delete
-// them.
-func (p *Device) Keep(have string) {
+// keep notes that the cluster may have forgotten data on the disk, so that the operator has to name
+// the disk, too. have says how to use or delete that data.
+func (p *Device) keep(have string) {
 	p.dies, p.have = append(slices.Clip(p.dies), uuid.UUID(p.Ident.UUID).String()), have
 	p.Holds += ", and " + onlyCopy
 }
@@ -230,7 +230,7 @@ func (p *Device) Permit(may Consent) error {
 func UseOf(s *membership.State, x store.Identity, has membership.Holdings) (u mesh.DiskUse) {
 	row := s.DiskUUID(membership.UUID(x.UUID))
 	if row != nil {
-		u.Disk = row.ID
+		u.Disk, u.ForgottenSpare = row.ID, !row.KnownAs(x.Disk)
 	}
 	u.Keeps = s.AnyOrphaned(u.Disk, has)
 	if row == nil {
@@ -259,16 +259,18 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 	case u.Disk == 0 && p.Ident.Cluster == [16]byte{}: // it may belong to any cluster
 	case u.Disk == 0:
 		p.Holds = "the removed " + p.Holds // after a replacement another disk has its number
-		names, next := p.dies, p.have
+		names, next := p.dies, p.readAdvice()
 		if p.Unneeded(); !u.Keeps {
 			return nil
 		}
-		if !p.repairable {
-			next = "to read it: clade recover with this disk alone, on a machine that cannot reach the cluster"
-		}
-		if p.Keep(next); len(names) > 0 {
+		if p.keep(next); len(names) > 0 {
 			p.dies = names
 		}
+	case u.ForgottenSpare && len(u.Volumes) == 0:
+		return refusal.New(p.readAdvice()+"; to erase it, on a node of the cluster: "+
+			refusal.Command("disk", "replace", u.Disk, p.Path, "--force"),
+			"disk %s is disk %d of this cluster, but has replaced disk %d as a spare, and %s",
+			p.Path, u.Disk, p.Ident.Disk, onlyCopy)
 	case len(u.Volumes) == 0 && u.Keeps:
 		return refusal.New(fmt.Sprintf("to delete that data: %s, then clade disk forget %d",
 			refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk),
@@ -284,11 +286,34 @@ func (p *Device) Judge(u mesh.DiskUse, have string) error {
 			p.have = fmt.Sprintf("%s; if it is lost, replace it with an empty disk: clade disk replace %d PATH",
 				have, u.Disk)
 		}
-		if u.Keeps {
-			p.Keep(p.have)
+		if u.ForgottenSpare {
+			p.keep(p.readAdvice())
+		} else if u.Keeps {
+			p.keep(p.have)
 		}
 	}
 	return nil
+}
+
+// JudgeReplacement is Judge for a disk that is to replace itself. The cluster checks what its
+// volumes would lose, so the operator has to name only data that the cluster has forgotten.
+func (p *Device) JudgeReplacement(u mesh.DiskUse) {
+	if u.ForgottenSpare {
+		p.keep(p.readAdvice())
+		return
+	}
+	if p.Unneeded(); u.Keeps {
+		p.keep(fmt.Sprintf("to delete them: %s, then clade disk forget %d",
+			refusal.Command("disk", "attach", u.Disk, p.Path), u.Disk))
+	}
+}
+
+// readAdvice says how to read data on the disk that the cluster has forgotten.
+func (p *Device) readAdvice() string {
+	if p.repairable {
+		return p.have
+	}
+	return "to read it: clade recover with this disk alone, on a machine that cannot reach the cluster"
 }
 
 // UseRequest asks a node what its cluster uses a disk for.

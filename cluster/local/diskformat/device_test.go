@@ -96,6 +96,8 @@ func TestADiskWithTheOnlyCopyIsNotFormattedByForce(t *testing.T) {
 		{mesh.DiskUse{Keeps: true}, []string{name}, "clade recover"},
 		{mesh.DiskUse{Disk: 3, Keeps: true}, nil, "clade disk attach 3 /dev/sdb, then clade disk forget 3"},
 		{mesh.DiskUse{Disk: 3, Keeps: true, Volumes: []string{"db"}}, []string{"db", name}, "clade disk replace 3"},
+		{mesh.DiskUse{Disk: 4, ForgottenSpare: true}, nil, "clade disk replace 4 /dev/sdb --force"},
+		{mesh.DiskUse{Disk: 4, ForgottenSpare: true, Volumes: []string{"db"}}, []string{"db", name}, "this disk alone"},
 	} {
 		p := &Device{Path: "/dev/sdb", Holds: "disk 3 of this cluster", Ident: store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}}
 		err := p.Judge(x.use, "")
