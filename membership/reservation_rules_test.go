@@ -82,3 +82,13 @@ func TestAnAoEMaskPreventsOnlyNewRegistrations(t *testing.T) {
 	m.decides(m.reservationOfZ(ReservationUnregister), ReservationDone)
 	m.decides(m.reservationOfZ(ReservationRegister), ReservationMixed)
 }
+
+func TestClearingRegistrationsKeepsAnAoEReservation(t *testing.T) {
+	m := reservable(t)
+	m.decides(m.reservationOfZ(ReservationRegister), ReservationDone)
+	m.vol().Control.Reserved = []aoe.MAC{macX}
+	m.change(&ClearReservation{Vol: 1})
+	if v := m.vol(); len(v.Access.Reservation.Registrants) != 0 || len(v.Control.Reserved) != 1 {
+		t.Errorf("registrants %+v, AoE holders %v", v.Access.Reservation.Registrants, v.Control.Reserved)
+	}
+}
