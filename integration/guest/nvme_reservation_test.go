@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"reflect"
+	"slices"
 	"testing"
 	"time"
 
@@ -104,8 +105,9 @@ func linuxDeparts(r *membership.Reservation, q *membership.ReservationRequest) b
 	case membership.ReservationRelease: // a wrong type is a conflict instead of an invalid field
 		return severalHolders || q.Type != r.Type
 	case membership.ReservationPreempt: // a holder only changes the type, and unregisters no host
-		next, _ := r.Apply(*q)
-		return !shared && (q.OtherKey != own.Key || len(next.Registrants) != len(r.Registrants))
+		valid := !q.IgnoreKey && q.Type != membership.NotReserved && q.Type <= membership.ExclusiveAccessAllRegistrants
+		sharesKey := func(x membership.Registrant) bool { return x.Host != q.Host && x.Key == own.Key }
+		return !shared && (q.OtherKey != own.Key || (valid && slices.ContainsFunc(r.Registrants, sharesKey)))
 	}
 	return false
 }
