@@ -17,6 +17,7 @@ import (
 	"clade/aoe/initiator/initiatortest"
 	"clade/aoe/initiator/load"
 	"clade/aoe/link"
+	"clade/integration/wait"
 )
 
 var hostMAC = aoe.MAC{2, 1, 0, 0, 0, 1}
@@ -186,9 +187,7 @@ func TestClientTimesOutAndCancels(t *testing.T) {
 	}
 	before := c.Stats().Discoveries
 	go func() { ended <- c.ReadAt(context.Background(), make([]byte, 512), 0) }()
-	for c.Stats().Discoveries == before { // it waits
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the read waits for a target", func() bool { return c.Stats().Discoveries != before })
 	if err := c.Close(); err != nil {
 		t.Error(err)
 	}
@@ -559,9 +558,8 @@ func TestCloseEndsTheUseOfAVolume(t *testing.T) {
 		if err := c.Close(); err != nil {
 			t.Fatal(err)
 		}
-		for began := time.Now(); int(identifies.Load()) < want && time.Since(began) < time.Minute; { // Close does not wait long
-			time.Sleep(time.Millisecond)
-		}
+		// Close does not wait long.
+		wait.Until(t, "the target has the IDENTIFY", func() bool { return int(identifies.Load()) >= want })
 		if got := int(identifies.Load()); got != want || got > 0 && last.Load() != aoe.ATAIdentify {
 			t.Errorf("%s: %d IDENTIFYs, the last command is %#x", name, got, last.Load())
 		}
@@ -606,9 +604,7 @@ func TestCloseOfAClientWhoseTargetIsGone(t *testing.T) {
 	target.Stop()
 	sent, pending := c.Stats().FramesSent, make(chan error)
 	go func() { pending <- c.ReadAt(timeout(t, time.Minute), make([]byte, 512), 0) }()
-	for c.Stats().FramesSent == sent {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the read is sent", func() bool { return c.Stats().FramesSent != sent })
 	go func() { pending <- c.Close() }()
 	if err := <-pending; !errors.Is(err, initiator.ErrDown) {
 		t.Errorf("an operation of a client that is closed: %v", err)

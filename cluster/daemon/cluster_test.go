@@ -404,9 +404,8 @@ func TestAProblemThatComesBackIsNew(t *testing.T) {
 	n.until("it is old", func(s *report.LocalStatus) bool { return down(s) && age(s) > 1500*time.Millisecond })
 	for up := 1500 * time.Millisecond; ; up *= 2 { // on a busy machine it takes longer until node 1 has seen it up
 		l.nodes[2].start()
-		for !l.nodes[2].status().LeaseValid { // nobody asks node 1 for its status meanwhile
-			time.Sleep(10 * time.Millisecond)
-		}
+		// Node 1 is not asked for its status meanwhile.
+		wait.Until(t, "node 3 has a lease", func() bool { return l.nodes[2].status().LeaseValid })
 		time.Sleep(up)
 		killed := time.Now()
 		l.nodes[2].kill()

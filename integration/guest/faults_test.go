@@ -10,6 +10,7 @@ import (
 
 	"clade/integration/lab"
 	"clade/integration/upgrade"
+	"clade/integration/wait"
 )
 
 // work is a guest with a mounted file system and two loads in it.
@@ -36,9 +37,7 @@ dd if=/dev/zero of=/mnt/probe bs=64k count=16 conv=fsync 2>/dev/null`)
 	w.kernel = strings.Join(strings.Fields(w.kernel), " ")
 	ctx := within(s.t, 10*time.Minute)
 	must(s.t, m.Start(ctx, Load{Name: "probe", Kind: "probe", Path: "/mnt/probe", Bytes: 1 << 20}))
-	for w.take().Operations < 400 {
-		time.Sleep(100 * time.Millisecond)
-	}
+	wait.Until(s.t, "the load has begun", func() bool { return w.take().Operations >= 400 })
 	must(s.t, m.Start(ctx, Load{Name: "files", Kind: "files", Path: "/mnt/files", Bytes: 48 << 20, Seed: 7}))
 	w.progress(50)
 	return w

@@ -211,9 +211,7 @@ func TestAFloodOnTheClusterPort(t *testing.T) {
 			}
 		})
 	}
-	for made.Load() < connections/10 {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the flood has begun", func() bool { return made.Load() >= connections/10 })
 	away := owner(t, l, 1)
 	must(t, l.Do(FaultKillAll, away))
 	must(t, l.Do(FaultRestart, away))

@@ -17,6 +17,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/aoe/initiator/initiatortest"
 	aoelink "clade/aoe/link"
+	"clade/integration/wait"
 )
 
 const (
@@ -362,9 +363,7 @@ func TestStopWhileAClientWaits(t *testing.T) {
 	b.silent.Store(true)
 	c := b.dial()
 	c.put(uint64(magicOption), uint32(optGo), uint32(6), make([]byte, 6))
-	for b.export.order.oldest() == 0 { // until the server asks the volume
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the server asks the volume", func() bool { return b.export.order.oldest() != 0 })
 	b.stop()
 	if n, err := c.Read(make([]byte, 1)); n != 0 || (!errors.Is(err, io.EOF) && !errors.Is(err, syscall.ECONNRESET)) {
 		t.Errorf("after the server has stopped: %d bytes, %v", n, err)

@@ -158,9 +158,7 @@ func TestADelayedDuplicateDoesNotUndoALaterWrite(t *testing.T) {
 	beacon[25], beacon[28] = 32, b.target.SectorCount // buffers, sectors
 	_, err := b.target.Port.Send([]aoelink.TxFrame{{Header: beacon}})
 	must(t, err)
-	for len(b.export.Client.Paths()) < 2 {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "the client has two paths", func() bool { return len(b.export.Client.Paths()) >= 2 })
 	for _, text := range []string{"old ", "new "} {
 		if code, _ := c.do(cmdWrite, 0, 512, bytes.Repeat([]byte(text), 128)); code != 0 {
 			t.Fatalf("write: error %d", code)

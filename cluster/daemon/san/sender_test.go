@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core"
 	"clade/cluster/core/front"
 	"clade/cluster/local/clock"
+	"clade/integration/wait"
 )
 
 // recordingPort keeps the numbers of the frames that it sends.
@@ -49,9 +50,7 @@ func TestNoFrameLeavesASenderThatStallsBeyondTheLease(t *testing.T) {
 		s.transmit(frames, untilNs)
 	}
 	s.Send(numberedFrames(0, 3*busyFrames, 50*time.Millisecond))
-	for s.Unsent() > 0 {
-		time.Sleep(time.Millisecond)
-	}
+	wait.Until(t, "no frame is queued", func() bool { return s.Unsent() == 0 })
 	if len(port.sent) > 0 {
 		t.Errorf("%d frames have left without a lease", len(port.sent))
 	}

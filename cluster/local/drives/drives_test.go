@@ -14,6 +14,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/wire"
+	"clade/integration/wait"
 	"clade/membership"
 )
 
@@ -143,9 +144,7 @@ echo '{"serial_number": "ZA1", "smart_status": {"passed": false}}'; exit 8
 	if !strings.Contains(first.Err, "did not answer") || second.Err != first.Err {
 		t.Errorf("while it hangs: %+v, then %+v", first, second)
 	}
-	for len(c.running) == 0 {
-		time.Sleep(10 * time.Millisecond)
-	}
+	wait.Until(t, "smartctl runs", func() bool { return len(c.running) > 0 })
 	if smart, hardware := c.Read(t.Context()); !smart.Failing || hardware.Serial != "ZA1" {
 		t.Errorf("after it has exited: %+v, %+v", smart, hardware)
 	}

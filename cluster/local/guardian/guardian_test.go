@@ -17,6 +17,7 @@ import (
 
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh"
+	"clade/integration/wait"
 	"clade/membership"
 	"clade/raid"
 )
@@ -191,9 +192,7 @@ func TestADeathIsAnnouncedWhenTheLockIsFree(t *testing.T) {
 		signals, ended := make(chan os.Signal), make(chan error)
 		opt := Options{Dir: dir, Command: []string{os.Args[0]}, Log: slog.New(slog.DiscardHandler), Signals: signals}
 		go func() { _, err := Guard(opt); ended <- err }()
-		for _, err := os.Stat(dir + "/ready"); err != nil; _, err = os.Stat(dir + "/ready") {
-			time.Sleep(time.Millisecond)
-		}
+		wait.NoError(t, func() error { _, err := os.Stat(dir + "/ready"); return err })
 		announced := true
 		select {
 		case <-items:

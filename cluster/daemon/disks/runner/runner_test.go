@@ -14,6 +14,7 @@ import (
 
 	"clade/cluster/local/clock"
 	"clade/integration/need"
+	"clade/integration/wait"
 	"clade/raid"
 	"clade/store"
 	"clade/store/device"
@@ -267,9 +268,7 @@ func TestTheDeviceReads(t *testing.T) {
 		defer w.own.Unlock()
 		return w.disk.Status().Applied > 0
 	}
-	for !applied() {
-		time.Sleep(10 * time.Millisecond)
-	}
+	wait.Until(t, "the records are applied", applied)
 	rung := w.rung.Load()
 	for round := range uint64(3) {
 		for no := range uint64(blocks) {
