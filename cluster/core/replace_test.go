@@ -38,3 +38,14 @@ func TestANodeIsReplacedAfterAMinuteOfSilenceOrOnConfirmation(t *testing.T) {
 	l.until("n1 has lost its lease", func() bool { return !n1.leaseValidAt(l.now) })
 	expect(unconfirmed, ErrNoQuorum)
 }
+
+func TestANodeThatHasJustStartedReplacesNoNode(t *testing.T) {
+	l := runningLab(t, 2)
+	b := l.box(1)
+	b.kill()
+	b.start(true)
+	_, err := b.node.PlanReplacement(l.now, membership.NodeJoin{Name: "n2"}, membership.NodeClaim{Confirmed: 2})
+	if !errors.Is(err, ErrNoQuorum) {
+		t.Errorf("got %v", err)
+	}
+}

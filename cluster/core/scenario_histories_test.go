@@ -1,6 +1,7 @@
 package core
 
 import (
+	"crypto/ed25519"
 	"slices"
 	"strings"
 	"testing"
@@ -11,6 +12,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/consensus"
+	"clade/membership/plan"
 	"clade/raid"
 	"clade/raid/raidtest"
 )
@@ -334,5 +336,64 @@ func TestALogEntryProvesARevertOnlyToAnUpgradedNodeThatHasIt(t *testing.T) {
 		if n.isReverted(h) != c.reverted {
 			t.Errorf("%s: reverted: %v", name, !c.reverted)
 		}
+	}
+}
+
+func TestOnlyVotersClaimAVoteInTheirHistory(t *testing.T) {
+	l := runningLab(t, plan.DefaultMaxVoters+1)
+	l.pass(second)
+	for _, b := range l.boxes {
+		if claims := b.node.History().Voter; claims != slices.Contains(b.node.State().Voters.Cur, b.id) {
+			t.Errorf("node %d claims a vote: %t", b.id, claims)
+		}
+	}
+}
+
+// Peers would take the checksum of a log entry for a sign that the node has missed the upgrade.
+func TestOnlyAHistoryWithoutMarksNamesALogEntry(t *testing.T) {
+	for _, level := range []membership.Capability{membership.CapHistories - 1, membership.CapHistories} {
+		l := newLab(t, 1)
+		l.level = int(level)
+		l.found()
+		if names := l.box(1).node.History().LastEntry != 0; names != (level < membership.CapHistories) {
+			t.Errorf("level %d: it names an entry: %t", level, names)
+		}
+	}
+}
+
+// The state of a node without a term may be outdated.
+func TestANodeSignsTheLedgerOnlyDuringATerm(t *testing.T) {
+	l := runningLab(t, 1)
+	n, key := l.box(1).node, ed25519.NewKeyFromSeed(make([]byte, ed25519.SeedSize))
+	public := membership.PublicKey(key.Public().(ed25519.PublicKey))
+	l.must(1, &membership.NodeKey{Node: 1, Public: public})
+	signed := membership.LedgerKey{Public: public, Signed: 1,
+		Signature: ed25519.Sign(key, n.State().Credentials.Ledger.Statement())}
+	n.termEnded()
+	for want := range 2 {
+		n.SignLedger(signed)
+		l.pass(3 * second) // the next term begins
+		if got := n.State().Credentials.Ledger[0].Signed; got != want {
+			t.Fatalf("%d keys are signed, want %d", got, want)
+		}
+	}
+}
+
+// A halted node never stands for election, so its longer log is no reason to step down.
+func TestAHaltedVoterDoesNotEndTheLeadersTerm(t *testing.T) {
+	l := runningLab(t, 4)
+	key := membership.PublicKey{4}
+	l.must(4, &membership.NodeKey{Node: 4, Public: key})
+	l.must(1, &membership.NodeLeave{Node: 4})
+	l.until("n4 is removed", func() bool { return l.box(1).node.State().Former(4) })
+	l.pass(3 * second)
+	leader, _ := l.box(1).node.group.Leader()
+	n, peer := l.box(leader).node, leader%3+1
+	h := l.box(peer).node.History()
+	h.Own.History.Last.Index += 9
+	h.Divergence = &membership.Divergence{} // with the removed node, so the leader does not halt
+	h.Divergence.Restored.Witness = key
+	if n.Peer(l.now, peer, &wire.PeerMessage{History: h}); !n.group.IsLeader() {
+		t.Error("the leader has stepped down")
 	}
 }

@@ -279,3 +279,20 @@ func TestAnImageOfAStaleDiskWaitsForItsMirror(t *testing.T) {
 		m.expectOnEachDisk(3, 3, 3, 3)
 	}
 }
+
+// Metadata backups skip floors, but must not skip a change that comes between two floors.
+func TestOnlyTrailingFloorsCountAsNoChange(t *testing.T) {
+	var run floorRun
+	lastChange := uint64(0)
+	for i, entry := range "ccffcfcffcc" { // a change or a floor
+		index := uint64(i + 1)
+		if entry == 'f' {
+			run.add(index)
+		} else {
+			lastChange = index
+		}
+		if got := run.lastChange(index); got != lastChange {
+			t.Errorf("after entry %d, the last change is %d, want %d", index, got, lastChange)
+		}
+	}
+}
