@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+
+	"clade/raid/rule"
 )
 
 // DivergenceKey is the key under which a node stores a Divergence beside its Raft log.
@@ -27,15 +29,24 @@ type Side struct {
 	Nodes   []string  `json:"nodes"`   // known to be on this side; sorted, and replaced on a change
 }
 
-// WentBack tells whether h is the restored one of two diverged histories: the one that left the
-// shared history earlier in the log, or else later in time. A wrong clock can reverse the result,
-// so no data may be discarded because of it.
+// WentBack tells whether h is the restored one of two diverged histories. A wrong clock can reverse
+// the result, so no data may be discarded because of it.
 func (h History) WentBack(o History) bool {
 	if len(h.Marks) == 0 || len(o.Marks) == 0 {
 		return len(h.Marks) == 0
 	}
 	x, y := h.firstDifference(o)
+	if x.startsAfter(y) || y.startsAfter(x) {
+		return x.startsAfter(y)
+	}
+	// Machines that were restored with their memory have an old clock, too.
 	return cmp.Or(cmp.Compare(x.After, y.After), cmp.Compare(y.WallMs, x.WallMs), cmp.Compare(x.Digest, y.Digest)) <= 0
+}
+
+// startsAfter reports whether the history with mark m stood still while the other one reached mark
+// o. Indexes cannot tell that: restored nodes may first commit old entries that the others dropped.
+func (m Mark) startsAfter(o Mark) bool {
+	return m.AfterMs <= o.WallMs && o.WallMs < m.WallMs && !rule.Off("HISTORY_TAIL")
 }
 
 // NewDivergence returns the evidence that two diverged sides give.
@@ -47,14 +58,17 @@ func NewDivergence(a, b Side) *Divergence {
 	return &Divergence{Restored: a, Original: b}
 }
 
-// Fork returns the first command that only the restored side has. Its predecessor is the last
-// command of both histories. It is unknown, and zero, for a fork below CapHistories.
+// Fork returns the first command that only one side has. Its predecessor is the last command of
+// both histories. It is unknown, and zero, for a fork below CapHistories.
 func (d *Divergence) Fork() Mark {
 	if d.Restored.History.Reverted {
 		return Mark{}
 	}
-	first, _ := d.Restored.History.firstDifference(d.Original.History)
-	return first
+	restored, original := d.Restored.History.firstDifference(d.Original.History)
+	if original.After < restored.After {
+		return original
+	}
+	return restored
 }
 
 // judged counts all histories below CapHistories as reverted if one is: they cannot be told apart.

@@ -72,6 +72,27 @@ func TestForksDiverge(t *testing.T) {
 	}
 }
 
+// The leader died with an uncommitted entry. Its old machine and another one commit it much later.
+func TestNodesThatCommitAnOldEntryAreTheRestoredSide(t *testing.T) {
+	shared := continued(History{}, 1, "ecc")
+	original := Side{History: continued(shared, 3, "ecc"), Nodes: []string{"n3"}}
+	restored := Side{History: continued(continued(shared, 2, "c"), 9, "ec"), Nodes: []string{"n1"}}
+	for _, d := range []*Divergence{NewDivergence(original, restored), NewDivergence(restored, original)} {
+		if d.Restored.Nodes[0] != "n1" || d.Fork().After != shared.Last.Index {
+			t.Errorf("%v went back to index %d", d.Restored.Nodes, d.Fork().After)
+		}
+	}
+}
+
+func TestNodesWithAnOldClockAreTheRestoredSide(t *testing.T) {
+	image := continued(History{}, 1, "ecc")
+	original := continued(continued(image, 5, "cc"), 6, "r")
+	restored := continued(image, 2, "r")
+	if !restored.WentBack(original) || original.WentBack(restored) {
+		t.Error("the original history is said to have gone back")
+	}
+}
+
 // keyHolder is a node with a key that follows from its number.
 type keyHolder byte
 
