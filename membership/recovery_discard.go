@@ -115,12 +115,13 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 	old := restored.volume(v)
 	neverServed := w != nil && restored.neverServed(old, r.atFork)
 	adoptable := r.adopted(v) != nil && !rule.Off("KEEP_FALLBACK")
+	seqsCompare := w != nil && !lostWrites(v, r.atFork) && !lostWrites(w, r.atFork)
 	switch {
 	case r.kept.holds(v, r.kept.own):
 		onlyHere := w == nil && r.other.state.Initialised()
-		return r.kept, false, lossUnless(onlyHere || r.other.unchanged(w, r.atFork), LossOtherWrites)
+		return r.kept, false, lossUnless(onlyHere || (seqsCompare && r.other.unchanged(w, r.atFork)), LossOtherWrites)
 	case adoptable && r.other.holds(w, r.other.own):
-		return r.other, false, lossUnless(r.kept.unchanged(v, r.atFork), LossOwnWrites)
+		return r.other, false, lossUnless(seqsCompare && r.kept.unchanged(v, r.atFork), LossOwnWrites)
 	case neverServed && (adoptable || original == r.kept) && !rule.Off("KEEP_SHARED"):
 		row := original.volume(v)
 		return original, true, lossUnless(original.holds(row, row.Whole()), LossData)

@@ -56,8 +56,14 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"a disk is missing":        {discards, func() { delete(r.other.found, 1) }},
 		"a disk is damaged":        {discards, func() { r.other.found[3][1].Damaged = true }},
 		"its machines are missing": {discards, func() { r.other.state = &State{} }},
-		"another serial number":    {keeps, func() { written(); theirs.Identity.Serial = "x" }},
-		"created later":            {keeps, func() { written(); theirs.CreatedMs++ }},
+		"it was rewound":           {discards, func() { theirs.Data.ProtectedFrom = 2 }},
+		"ours was rewound":         {discards, func() { own.Data.ProtectedFrom = 2 }},
+		"both before the fork": {keeps, func() {
+			own.Data.ProtectedFrom, theirs.Data.ProtectedFrom = 2, 2
+			r.atFork.State.Volume(1).Data.ProtectedFrom = 2
+		}},
+		"another serial number": {keeps, func() { written(); theirs.Identity.Serial = "x" }},
+		"created later":         {keeps, func() { written(); theirs.CreatedMs++ }},
 
 		"a disk has a later list":  {keeps, func() { below(); r.kept.found[2][1].InSyncList.No = 1<<32 | 1 }},
 		"a later Activate vouches": {keeps, func() { below(); r.kept.state.Recoveries.Floors[0].Epoch++ }},
@@ -70,7 +76,11 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"the other side's is later": {keeps, func() { laterImage(3, 1) }},
 		"ours has an unknown epoch": {shares, func() { laterImage(1, 2) }},
 
-		"too few disks":     {adopts, outnumbered},
+		"too few disks": {adopts, outnumbered},
+		"and ours was rewound": {`200, erases [1], loses "own_writes"`, func() {
+			outnumbered()
+			own.Data.ProtectedFrom = 2
+		}},
 		"a clone of theirs": {lost, func() { outnumbered(); unadoptable() }},
 		"a clone in both":   {adopts, func() { outnumbered(); unadoptable(); own.Origin = theirs.Origin }},
 		"an unknown disk":   {`100, erases [2], loses "data"`, func() { outnumbered(); r.kept.state.Disks[2].ID++ }},
@@ -100,9 +110,17 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"two of ours are damaged": {tooFew, func() {
 			r.kept.found[1][1].Damaged, r.kept.found[2][1].Damaged = true, true
 		}},
-		"an image of theirs is damaged": {shares, func() { split(); damagedImage() }},
-		"after an epoch of their own":   {lost, func() { split(); damagedImage(); theirs.Data.LastActive++ }},
-		"or one that is not logged":     {lost, func() { split(); damagedImage(); r.atFork = nil }},
+		"an image of theirs is damaged":      {shares, func() { split(); damagedImage() }},
+		"after an epoch of their own":        {lost, func() { split(); damagedImage(); theirs.Data.LastActive++ }},
+		"they served it, and went back":      {lost, func() { split(); theirs.Data.LastActive++ }},
+		"or continued the shared epoch":      {lost, func() { split(); theirs.Data.Member(1).InSync = false }},
+		"an unlogged fork, our disk in sync": {shares, func() { split(); r.atFork = nil }},
+		"an unlogged fork, our disk dropped": {lost, func() {
+			split()
+			r.atFork, r.other.own = nil, raid.DiskSet{2, 3}
+			damagedImage()
+			theirs.Data.Member(1).InSync = false
+		}},
 		"only they have fenced one": {`100, erases [3], loses ""`, func() {
 			split()
 			r.kept.found[3][1].InSyncList = nil

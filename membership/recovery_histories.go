@@ -76,21 +76,21 @@ func FindDivergence(sources []Source, f *Recovery) (d *Divergence) {
 	return d
 }
 
-// KeepHistory is Choose for a cluster with two histories. It keeps that of the first source, which
-// must be on the first machine of f.
+// KeepHistory is Choose for a cluster with two histories. It keeps that of the first source on the
+// first machine of f that belongs to either history.
 func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) {
 	found := committedSources(sources)
-	if len(found) == 0 || found[0].Machine != 0 {
-		return nil, ErrNoSide
-	}
 	for i := range found {
 		found[i].history = d.judged(found[i].history)
 	}
-	own := found[0].history
-	restored := own.Diverges(d.Original.History)
-	if !restored && !own.Diverges(d.Restored.History) {
+	first := slices.IndexFunc(found, func(x Source) bool {
+		return x.Machine == 0 && (x.history.Diverges(d.Original.History) || x.history.Diverges(d.Restored.History))
+	})
+	if first < 0 {
 		return nil, ErrNoSide
 	}
+	own := found[first].history
+	restored := own.Diverges(d.Original.History)
 	kept := newestSource(found, func(x *Source) bool { return !x.history.Diverges(own) })
 	other := newestSource(found, func(x *Source) bool { return x.history.Diverges(kept.history) })
 
@@ -202,24 +202,36 @@ func (b *branch) complete(v *Volume) bool {
 	})
 }
 
+// volumeAt returns a volume's data as of the fork, or nil if that is unknown.
+func volumeAt(fork *Backup, v *Volume) *raid.Volume {
+	if fork == nil || fork.State.Volume(v.ID()) == nil {
+		return nil
+	}
+	return fork.State.Volume(v.ID()).Data
+}
+
 // neverServed reports whether this history has always had too few current disks to serve a volume.
 // A missing or damaged disk may have been current. But a takeover also marks an image as damaged
 // if the image predates the last epoch that both histories share.
 func (b *branch) neverServed(v *Volume, atFork *Backup) bool {
-	var shared *Volume
-	if atFork != nil {
-		shared = atFork.State.Volume(v.ID())
-	}
-	sameEpoch := shared != nil && shared.Data.LastActive == v.Data.LastActive
 	unknown := func(d raid.DiskID) bool {
 		x := b.found[d][v.ID()]
-		if x == nil {
-			return true
-		}
-		image := sameEpoch && (x.InSyncList == nil || x.InSyncList.Epoch < v.Data.LastActive)
-		return x.Damaged && !image
+		return x == nil || (x.Damaged && x.started() >= v.Data.LastActive)
 	}
-	return !slices.ContainsFunc(v.Whole(), unknown) && !b.holds(v, b.own)
+	return b.inactive(v, atFork) && !slices.ContainsFunc(v.Whole(), unknown) && !b.holds(v, b.own)
+}
+
+// inactive reports whether this history's metadata shows no active owner of a volume since the
+// fork. The disks alone cannot prove that, because they may have been restored again.
+func (b *branch) inactive(v *Volume, atFork *Backup) bool {
+	shared := volumeAt(atFork, v)
+	switch {
+	case rule.Off("KEEP_SERVED"):
+		return true
+	case shared == nil: // an active owner would have dropped the other history's disks
+		return !v.Whole().SubsetOf(b.own)
+	}
+	return shared.LastActive == v.Data.LastActive && shared.InSync().SubsetOf(v.Data.InSync())
 }
 
 // unchanged reports whether this history has certainly not written to a volume since the fork.
@@ -230,4 +242,12 @@ func (b *branch) unchanged(v *Volume, atFork *Backup) bool {
 	shared, witnesses := atFork.State.Floor(v.ID()).Seq, v.Whole().And(b.own)
 	return b.complete(v) && len(witnesses) > 0 && b.state.Floor(v.ID()).Seq <= shared &&
 		!slices.ContainsFunc(witnesses, func(d raid.DiskID) bool { return b.found[d][v.ID()].LastSeq > shared })
+}
+
+// lostWrites reports whether an operator has accepted a loss of a volume's writes since the fork.
+// That history may then lack writes from before the fork, and have used their seqs again.
+func lostWrites(v *Volume, atFork *Backup) bool {
+	shared := volumeAt(atFork, v)
+	return shared != nil && v.Data.ProtectedFrom > max(shared.ProtectedFrom, shared.LastActive, 1) &&
+		!rule.Off("KEEP_REWOUND")
 }
