@@ -283,7 +283,35 @@ func (d *restoreDrill) reinstall(i int) {
 		return err
 	}))
 	d.do(FaultRestart, name)
-	healthyAgain(d.t, l)
+}
+
+// The machine with the current disk loses its system disk, so no Raft log has the original history.
+func TestRestoredMajorityStopsWhenItMeetsTheCurrentDisk(t *testing.T) {
+	slowRestoreTest(t)
+	for name, want := range map[string]byte{"disk": 'b', "cluster": 'c'} {
+		t.Run("keep the "+name, func(t *testing.T) {
+			t.Parallel()
+			d := newRestoreDrill(t, Spec{Layout: "1+2"}, "")
+			d.imageBetween("n2", "n3")
+			d.run("volume rename db renamed")
+			d.fill('b') // the disks get their metadata backups meanwhile
+			d.do(FaultPowerLoss, AllNodes)
+			must(t, d.l.RestoreImages(WholeMachine, "n2", "n3"))
+			d.do(FaultRestart, "n2", "n3")
+			d.fill('c')
+			d.reinstall(0)
+			d.awaitAlarm(AlarmHistories, "without the later changes on disk-")
+			d.readsNothing()
+			d.do(FaultPowerLoss, AllNodes)
+			flags := []string{"--keep-history", "--accept-loss", "e7.1"}
+			if name == "disk" {
+				flags = append(flags, "--disk", d.l.diskPath("n1", 0))
+			}
+			_, err := d.l.Recover(within(t, ample), "n1", flags...)
+			must(t, err)
+			d.endsWith(want)
+		})
+	}
 }
 
 func TestRestoredPredecessorsFormNoSecondCluster(t *testing.T) {
@@ -292,6 +320,7 @@ func TestRestoredPredecessorsFormNoSecondCluster(t *testing.T) {
 	d.imageBetween(AllNodes)
 	for i := range slices.Backward(d.l.Nodes) {
 		d.reinstall(i)
+		healthyAgain(t, d.l)
 	}
 	must(t, d.l.RestoreImages(WholeMachine, "n2", "n3"))
 	d.do(FaultRestart, "n2", "n3")

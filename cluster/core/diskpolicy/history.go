@@ -52,15 +52,15 @@ func (u LastUse) diverges(s *membership.State) bool {
 func (p *Policy) refuseOtherHistory(s *membership.State, d *Disk) {
 	used := d.LastUse.History
 	clusterWentBack := s.History().WentBack(used) && !rule.Off("HISTORY_DISK_NEWER")
+	keep := refusal.Command("recover", "--keep-history", "--disk", d.Path)
+	discard := refusal.Command("disk", "add", d.Path, "--force")
 	if clusterWentBack || d.LastUse.Node == p.opt.Node {
 		side := membership.Side{History: used, Nodes: []string{fmt.Sprintf("disk-%d", d.Ident.Disk)}}
 		p.order(Order{Disk: d, Do: Halt, Evidence: &wire.History{Own: side}})
-	}
-	discard := refusal.Command("disk", "add", d.Path, "--force")
-	if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil {
+		discard = "the same without --disk"
+	} else if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil {
 		discard = refusal.Command("disk", "replace", row.ID, d.Path, "--force")
 	}
-	p.refuse(d, "to keep its data, stop all nodes, move this node's data directory away, and run: "+
-		refusal.Command("recover", "--keep-history", "--disk", d.Path)+". To discard its data: "+discard,
+	p.refuse(d, "to keep its data, stop all nodes, and run on its machine: "+keep+". To discard its data: "+discard,
 		"it was used in another history of this cluster, before or after a restore")
 }

@@ -38,7 +38,7 @@ type Options struct {
 	Witness   bool
 	Transport mesh.Transport
 
-	KeepHistory bool // if the cluster has two histories, keep that of this machine
+	KeepHistory bool // if the cluster has two histories, keep that of this machine, or of Disks[0]
 }
 
 // remains is what one machine still has of a cluster. It is sent to the others.
@@ -126,6 +126,9 @@ func findRemains(opt *Options) (*remains, error) {
 		if c != nil && len(c.Setup) > 0 && (newest == nil || c.WallMs > newest.WallMs) {
 			newest = c
 		}
+	}
+	if opt.KeepHistory && len(opt.Disks) > 0 {
+		out.preferSource(opt.Disks[0])
 	}
 	if cfg.Node == "" && newest != nil {
 		cfg = setupOf(newest)

@@ -25,6 +25,14 @@ func chooseHistory(sources []membership.Source, f *membership.Recovery, d *membe
 	return chosen, nil
 }
 
+// preferSource makes the metadata backup on a disk decide which history is kept. The machine's
+// data directory may belong to the other history.
+func (m *remains) preferSource(path string) {
+	if i := slices.IndexFunc(m.Sources, func(s remainingState) bool { return s.Where == path }); i > 0 {
+		m.Sources[0], m.Sources[i] = m.Sources[i], m.Sources[0]
+	}
+}
+
 // awaitAllNodes also lists the absent nodes without data. They stay halted unless they take part.
 func (p *Plan) awaitAllNodes() {
 	for i := range p.state.Nodes {

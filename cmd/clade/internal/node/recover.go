@@ -52,7 +52,8 @@ recover --with HOST:PORT' on each other machine that has disks of the cluster. T
 first one shows what would be lost, and asks before it changes anything.
 
 If restored machines have given the cluster two histories, start on a machine whose
-data you want to keep, with --keep-history. Then --dry-run also waits for the others.`,
+data you want to keep, with --keep-history. If its disks have another history than its
+data directory, the first --disk decides. --dry-run then also waits for the others.`,
 		Example: `  clade recover --dry-run
   clade recover
   clade recover --with 10.0.0.3:7770 --token TOKEN --disk /dev/sdb`,
