@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/aoe"
+	"clade/cluster/core/report"
 	"clade/membership"
 )
 
@@ -90,6 +91,12 @@ func (w *world) outlivesMachines() {
 			continue
 		}
 		w.sleep(2 * second) // votes have moved by then
+		asked := w.operator.anyone(w.newestState())
+		status := report.Judge(asked.node.View(asked.now()))
+		// Shards that must be in different racks leave a machine only for another rack.
+		if m := status.MachineOf(h.id()); m != nil && w.lacksSpaceToSpread(status, m.Stop, h.rack()[0].id()) {
+			continue
+		}
 		w.count.hit("machine may fail")
 		w.outlives("machine "+w.shape.machineOf(h.index).Name, h.machine())
 	}
