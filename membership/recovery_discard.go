@@ -46,6 +46,9 @@ type Outcome struct {
 	Volume *Volume
 	Loss   Loss
 	Erased raid.DiskSet // its disks that delete their data
+
+	GrownBytes uint64 // its size in the discarded history, if that is larger; otherwise 0
+	SizeBytes  uint64 // its size afterwards
 }
 
 // The losses that only an Outcome has. Besides, it may have LossNone or LossData.
@@ -86,7 +89,10 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 		if len(disks) > 0 {
 			discards = withDiscard(discards, disks, v.ID(), below)
 		}
-		outcome := Outcome{Volume: v, Loss: loss, Erased: w.Data.Disks().And(disks)}
+		outcome := Outcome{Volume: v, Loss: loss, Erased: w.Data.Disks().And(disks), SizeBytes: w.SizeBytes()}
+		if largest := r.largestSize(v); largest > w.SizeBytes() {
+			outcome.GrownBytes = largest
+		}
 		forgetContents(&w, outcome.Erased, loss == LossData)
 		s.Volumes[i] = &w
 		outcomes = append(outcomes, outcome)
@@ -127,6 +133,14 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 		return original, true, lossUnless(original.holds(row, row.Whole()), LossData)
 	}
 	return r.kept, false, LossData
+}
+
+// largestSize returns the size of a volume in the history in which it has grown further.
+func (r *reunion) largestSize(v *Volume) uint64 {
+	if w := r.other.volume(v); w != nil {
+		return max(v.SizeBytes(), w.SizeBytes())
+	}
+	return v.SizeBytes()
 }
 
 func lossUnless(intact bool, loss Loss) Loss {

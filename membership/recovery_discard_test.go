@@ -153,6 +153,22 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 	}
 }
 
+func TestAnOutcomeNamesADiscardedGrowth(t *testing.T) {
+	for _, c := range []struct {
+		own, theirs, after, grown uint64
+		adopts                    bool
+	}{{1, 1, 1, 0, false}, {2, 1, 2, 0, false}, {1, 2, 1, 2, false}, {2, 1, 1, 2, true}, {1, 2, 2, 0, true}} {
+		r := newReunion(t)
+		r.kept.state.Volume(1).Data.Size, r.other.state.Volume(1).Data.Size = c.own, c.theirs
+		if c.adopts {
+			r.kept.own, r.other.own = raid.DiskSet{1}, raid.DiskSet{2, 3}
+		}
+		if _, outcomes := r.decide(); outcomes[0].SizeBytes != c.after || outcomes[0].GrownBytes != c.grown {
+			t.Errorf("%+v: %+v", c, outcomes[0])
+		}
+	}
+}
+
 func TestAnAdoptedVolumeKeepsItsSettingsAndCommonExports(t *testing.T) {
 	for _, same := range []bool{false, true} {
 		r := newReunion(t)

@@ -70,22 +70,33 @@ func FindDivergence(sources []Source, f *Recovery) (d *Divergence) {
 			d = NewDivergence(Side{History: x.history}, Side{History: newest.history})
 		}
 	}
-	for i := 0; d != nil && i < len(found); i++ {
-		d = d.With(found[i].history, f.Nodes[found[i].Machine].Name)
+	for _, x := range found {
+		// A machine goes by its log, because a reinstalled one may have disks of the other side.
+		contradicts := func(y Source) bool {
+			return y.Log != nil && y.Machine == x.Machine && y.history.Diverges(x.history)
+		}
+		if d != nil && !slices.ContainsFunc(found, contradicts) {
+			d = d.With(x.history, f.Nodes[x.Machine].Name)
+		}
 	}
 	return d
 }
 
 // KeepHistory is Choose for a cluster with two histories. It keeps that of the first source on the
-// first machine of f that belongs to either history.
+// first machine of f that belongs to either history. Disks take precedence: a reinstalled machine
+// may have joined the other history.
 func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) {
 	found := committedSources(sources)
 	for i := range found {
 		found[i].history = d.judged(found[i].history)
 	}
-	first := slices.IndexFunc(found, func(x Source) bool {
+	decides := func(x Source) bool {
 		return x.Machine == 0 && (x.history.Diverges(d.Original.History) || x.history.Diverges(d.Restored.History))
-	})
+	}
+	first := slices.IndexFunc(found, func(x Source) bool { return x.Disk != UUID{} && decides(x) })
+	if first < 0 {
+		first = slices.IndexFunc(found, decides)
+	}
 	if first < 0 {
 		return nil, ErrNoSide
 	}
@@ -103,6 +114,7 @@ func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) 
 	}
 	c := &Chosen{Copy: new(*kept.Copy), Where: kept.Where, Why: "the newest of this machine's history"}
 	c.Copy.State, c.Outcomes = r.decide()
+	c.Restored = restored
 	return c, nil
 }
 

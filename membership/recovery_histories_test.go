@@ -145,3 +145,19 @@ func TestAnOutdatedDiskOfTheKeptSideIsErased(t *testing.T) {
 		t.Fatalf("%+v, %v", chosen, err)
 	}
 }
+
+// Machine n1 was reinstalled, and has joined the restored nodes with its current disk.
+func TestAMachineKeepsTheHistoryOfItsDisk(t *testing.T) {
+	c := newForkedCluster(t)
+	c.logs[0] = c.restored
+	sources, f := c.found(0)
+	sources = append(sources, Source{Copy: c.original.committedState(), Disk: UUID{0xD, 1}})
+	d := FindDivergence(sources, f)
+	if !slices.Equal(d.Restored.Nodes, []string{"n1", "n2", "n3"}) || len(d.Original.Nodes) > 0 {
+		t.Errorf("%v went back, unlike %v", d.Restored.Nodes, d.Original.Nodes)
+	}
+	chosen, err := KeepHistory(sources, f, d)
+	if err != nil || chosen.Restored || chosen.Copy.State.Volume(2).Name != "a" {
+		t.Errorf("%+v, %v", chosen, err)
+	}
+}

@@ -38,7 +38,9 @@ type Chosen struct {
 	Where string // where it was found
 	Why   string // why it is the newest
 
-	Outcomes []Outcome // only from KeepHistory
+	// Only from KeepHistory:
+	Outcomes []Outcome
+	Restored bool // the kept history is that of the machines that went back
 }
 
 // ErrNoSource says that no source holds a cluster's state.

@@ -288,8 +288,8 @@ func (d *restoreDrill) reinstall(i int) {
 // The machine with the current disk loses its system disk, so no Raft log has the original history.
 func TestRestoredMajorityStopsWhenItMeetsTheCurrentDisk(t *testing.T) {
 	slowRestoreTest(t)
-	for name, want := range map[string]byte{"disk": 'b', "cluster": 'c'} {
-		t.Run("keep the "+name, func(t *testing.T) {
+	for kept, want := range map[string]byte{"n1": 'b', "n2": 'c'} {
+		t.Run("keep "+kept, func(t *testing.T) {
 			t.Parallel()
 			d := newRestoreDrill(t, Spec{Layout: "1+2"}, "")
 			d.imageBetween("n2", "n3")
@@ -303,11 +303,7 @@ func TestRestoredMajorityStopsWhenItMeetsTheCurrentDisk(t *testing.T) {
 			d.awaitAlarm(AlarmHistories, "without the later changes on disk-")
 			d.readsNothing()
 			d.do(FaultPowerLoss, AllNodes)
-			flags := []string{"--keep-history", "--accept-loss", "e7.1"}
-			if name == "disk" {
-				flags = append(flags, "--disk", d.l.diskPath("n1", 0))
-			}
-			_, err := d.l.Recover(within(t, ample), "n1", flags...)
+			_, err := d.l.Recover(within(t, ample), kept, "--keep-history", "--accept-loss", "e7.1")
 			must(t, err)
 			d.endsWith(want)
 		})

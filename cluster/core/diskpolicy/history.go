@@ -57,7 +57,7 @@ func (p *Policy) refuseOtherHistory(s *membership.State, d *Disk) {
 	if clusterWentBack || d.LastUse.Node == p.opt.Node {
 		side := membership.Side{History: used, Nodes: []string{fmt.Sprintf("disk-%d", d.Ident.Disk)}}
 		p.order(Order{Disk: d, Do: Halt, Evidence: &wire.History{Own: side}})
-		discard = "the same without --disk"
+		discard = "run clade recover --keep-history on another machine"
 	} else if row := s.DiskUUID(membership.UUID(d.Ident.UUID)); row != nil {
 		discard = refusal.Command("disk", "replace", row.ID, d.Path, "--force")
 	}

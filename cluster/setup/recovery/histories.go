@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize"
+
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -26,7 +28,7 @@ func chooseHistory(sources []membership.Source, f *membership.Recovery, d *membe
 }
 
 // preferSource makes the metadata backup on a disk decide which history is kept. The machine's
-// data directory may belong to the other history.
+// other disks may belong to the other history.
 func (m *remains) preferSource(path string) {
 	if i := slices.IndexFunc(m.Sources, func(s remainingState) bool { return s.Where == path }); i > 0 {
 		m.Sources[0], m.Sources[i] = m.Sources[i], m.Sources[0]
@@ -46,7 +48,10 @@ func (p *Plan) awaitAllNodes() {
 
 // addOutcomes adds what the volumes lose because one of two histories is kept.
 func (p *Plan) addOutcomes(d *membership.Divergence) {
-	p.Histories = report.DivergenceText(d)
+	p.Histories, p.Keeps = report.DivergenceText(d), "original"
+	if p.chosen.Restored {
+		p.Keeps = "restored"
+	}
 	p.Notes = append(p.Notes, "settings, hosts, nodes and disks that only the other history has are dropped")
 	if len(p.Missing) > 0 {
 		p.Notes = append(p.Notes, "a missing disk may have either history, so it is erased when it is attached")
@@ -64,6 +69,10 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 		if explained || v.Loss == membership.LossNone || x.Loss == membership.LossData {
 			v.Loss, v.Says = x.Loss, outcomeText(x)
 		}
+		if x.GrownBytes > 0 && v.Loss != membership.LossData {
+			v.Says += fmt.Sprintf("; its size returns from %s to %s",
+				humanize.IBytes(x.GrownBytes), humanize.IBytes(x.SizeBytes))
+		}
 		if len(x.Erased) > 0 {
 			v.Says += fmt.Sprintf("; its shards on %s will be erased", x.Erased.Text())
 		}
@@ -76,10 +85,10 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 func outcomeText(x membership.Outcome) string {
 	switch x.Loss {
 	case membership.LossOtherWrites:
-		return "keeps this history's data; any writes that only the other history has are lost"
+		return "keeps this history's data; any writes and snapshots that only the other history has are lost"
 	case membership.LossOwnWrites:
 		return "too few disks have this history's data, so it gets the OTHER history's; " +
-			"any writes that only this history has are lost"
+			"any writes and snapshots that only this history has are lost"
 	case membership.LossOtherVolume:
 		return "exists only in the other history, and will be deleted"
 	case membership.LossData:

@@ -28,6 +28,7 @@ type Plan struct {
 	Notes    []string  `json:"notes"`
 
 	Histories string `json:"histories,omitempty"` // which machines went back; empty: there is one history
+	Keeps     string `json:"keeps,omitempty"`     // of two histories: "original" or "restored"
 
 	state  *membership.State
 	chosen *membership.Chosen

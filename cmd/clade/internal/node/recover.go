@@ -52,8 +52,8 @@ recover --with HOST:PORT' on each other machine that has disks of the cluster. T
 first one shows what would be lost, and asks before it changes anything.
 
 If restored machines have given the cluster two histories, start on a machine whose
-data you want to keep, with --keep-history. If its disks have another history than its
-data directory, the first --disk decides. --dry-run then also waits for the others.`,
+data you want to keep, with --keep-history. Then --dry-run also waits for the others.
+If the machine's disks have different histories, the first --disk decides.`,
 		Example: `  clade recover --dry-run
   clade recover
   clade recover --with 10.0.0.3:7770 --token TOKEN --disk /dev/sdb`,
@@ -223,7 +223,7 @@ func printPlan(w io.Writer, p *recovery.Plan) {
 	}
 	line("Cluster %s, shelf %d. Newest cluster metadata: %s (%s).", p.Name, p.Shelf, newest, p.Newest.Why)
 	if p.Histories != "" {
-		line("Keeping the history of %s; %s.", p.Machines[0].Name, p.Histories)
+		line("Keeping the %s history; %s.", strings.ToUpper(p.Keeps), p.Histories)
 	}
 	for _, m := range p.Machines {
 		line("%s: %s%s.", m.Name, cli.Plural(len(m.Disks), "disk"), map[bool]string{true: " and a data directory"}[m.Log])
