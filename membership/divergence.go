@@ -43,6 +43,12 @@ func (h History) WentBack(o History) bool {
 	return cmp.Or(cmp.Compare(x.After, y.After), cmp.Compare(y.WallMs, x.WallMs), cmp.Compare(x.Digest, y.Digest)) <= 0
 }
 
+// SurelyWentBack is WentBack if both the log and the clocks say so, and otherwise false.
+func (h History) SurelyWentBack(o History) bool {
+	x, y := h.firstDifference(o)
+	return len(h.Marks) == 0 || (x.After <= y.After && x.WallMs > max(y.WallMs, y.AfterMs))
+}
+
 // startsAfter reports whether the history with mark m stood still while the other one reached mark
 // o. Indexes cannot tell that: restored nodes may first commit old entries that the others dropped.
 func (m Mark) startsAfter(o Mark) bool {

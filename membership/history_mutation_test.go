@@ -19,6 +19,7 @@ func TestMutationsOfHistories(t *testing.T) {
 		"HISTORY_TAIL":     "TestNodesThatCommitAnOldEntryAreTheRestoredSide",
 		"KEEP_SERVED":      "TestWhichHistoryAVolumeContinuesWith",
 		"KEEP_REWOUND":     "TestWhichHistoryAVolumeContinuesWith",
+		"KEEP_FORK_STATE":  "TestALaterFloorOfTheOriginalSideHidesNoWrites",
 		"KEEP_SHARED":      "TestKeepingAHistory",
 		"KEEP_DISGUISED":   "TestWhichHistoryAVolumeContinuesWith",
 		"HISTORY_CATCH_UP": "TestALogDoesNotCatchUpWithAnotherHistory",

@@ -93,6 +93,30 @@ func TestNodesWithAnOldClockAreTheRestoredSide(t *testing.T) {
 	}
 }
 
+func TestOnlyAnUnambiguousSideHasSurelyGoneBack(t *testing.T) {
+	image := continued(History{}, 1, "ecc")
+	then := func(firstMs int64, first string, secondMs int64, second string) History {
+		return continued(continued(image, firstMs, first), secondMs, second)
+	}
+	for name, c := range map[string]struct {
+		own, other History
+		want       bool
+	}{
+		"a restore":                    {then(9, "ec", 9, ""), then(2, "cc", 3, "r"), true},
+		"the others have no mark":      {then(9, "ec", 9, ""), then(2, "cc", 3, ""), true},
+		"a power failure at the image": {then(9, "ec", 9, ""), then(2, "ec", 3, ""), true},
+		"from before the upgrade":      {History{Last: Position{Index: 9}}, image, true},
+		"removed nodes return":         {then(2, "r", 3, "cc"), then(9, "ec", 9, ""), false},
+		"and apply a command first":    {then(2, "r", 3, "cc"), then(8, "c", 9, "r"), false},
+		"and have no mark yet":         {then(2, "r", 3, "cc"), then(8, "cccc", 9, ""), false},
+		"copies have run elsewhere":    {then(2, "cc", 9, "ec"), then(5, "ec", 5, ""), false},
+	} {
+		if got := c.own.SurelyWentBack(c.other); got != c.want {
+			t.Errorf("%s: %t", name, got)
+		}
+	}
+}
+
 // keyHolder is a node with a key that follows from its number.
 type keyHolder byte
 

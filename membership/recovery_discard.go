@@ -51,7 +51,7 @@ type Outcome struct {
 	SizeBytes  uint64 // its size afterwards
 }
 
-// The losses that only an Outcome has. Besides, it may have LossNone or LossData.
+// The losses that only an Outcome has. Besides, it may have LossNone, LossNewer or LossData.
 const (
 	LossOtherWrites Loss = "other_writes" // what the other history has written since the fork
 	LossOwnWrites   Loss = "own_writes"   // too few disks have the kept history, so it uses the other
@@ -88,6 +88,9 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 		}
 		if len(disks) > 0 {
 			discards = withDiscard(discards, disks, v.ID(), below)
+		}
+		if loss != LossData && r.erasesNewer(from, &w, disks) {
+			loss = LossNewer
 		}
 		outcome := Outcome{Volume: v, Loss: loss, Erased: w.Data.Disks().And(disks), SizeBytes: w.SizeBytes()}
 		if largest := r.largestSize(v); largest > w.SizeBytes() {
@@ -127,12 +130,31 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 		onlyHere := w == nil && r.other.state.Initialised()
 		return r.kept, false, lossUnless(onlyHere || (seqsCompare && r.other.unchanged(w, r.atFork)), LossOtherWrites)
 	case adoptable && r.other.holds(w, r.other.own):
-		return r.other, false, lossUnless(seqsCompare && r.kept.unchanged(v, r.atFork), LossOwnWrites)
+		intact := seqsCompare && r.kept.unchanged(v, r.atFork) && r.sharesClones(v)
+		return r.other, false, lossUnless(intact, LossOwnWrites)
 	case neverServed && (adoptable || original == r.kept) && !rule.Off("KEEP_SHARED"):
-		row := original.volume(v)
-		return original, true, lossUnless(original.holds(row, row.Whole()), LossData)
+		if row := original.volume(v); !original.holds(row, row.Whole()) {
+			return original, true, LossData
+		}
+		return original, true, lossUnless(original == r.kept || r.sharesClones(v), LossOwnWrites)
 	}
 	return r.kept, false, LossData
+}
+
+// erasesNewer reports whether one of the disks may hold the newest writes of the history from, whose
+// state is then only a metadata backup. It may also hold the other history's, so it cannot be used.
+func (r *reunion) erasesNewer(from *branch, v *Volume, disks raid.DiskSet) bool {
+	exclusive := from.own.Minus(r.kept.own.And(r.other.own))
+	return slices.ContainsFunc(disks.And(exclusive), func(d raid.DiskID) bool { return from.ahead(v, d) })
+}
+
+// sharesClones reports whether the other history has all kept clones of a volume. Otherwise it may
+// have deleted their snapshots.
+func (r *reunion) sharesClones(parent *Volume) bool {
+	return !slices.ContainsFunc(ClonesOf(r.kept.state.Volumes, parent.ID()), func(clone *Volume) bool {
+		theirs := r.other.volume(clone)
+		return theirs == nil || !theirs.Origin.Pins()
+	})
 }
 
 // largestSize returns the size of a volume in the history in which it has grown further.

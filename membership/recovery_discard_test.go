@@ -61,6 +61,17 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"both before the fork": {keeps, func() {
 			own.Data.ProtectedFrom, theirs.Data.ProtectedFrom = 2, 2
 			r.atFork.State.Volume(1).Data.ProtectedFrom = 2
+			r.atFork.State.Recoveries.Floors[0].Epoch = 2
+		}},
+		"just before the fork": {discards, func() { r.atFork.State.Volume(1).Data.ProtectedFrom = 2 }},
+		"one of ours is ahead": {`100, erases [1], loses "newer"`, func() {
+			r.kept.own, r.other.own = own.Whole(), nil
+			laterImage(1, 2)
+		}},
+		"or used by both sides": {`100, erases [1], loses "other_writes"`, func() {
+			r.kept.own, r.other.own = own.Whole(), raid.DiskSet{1}
+			laterImage(1, 2)
+			r.other.found[1][1].LastSeq++
 		}},
 		"another serial number": {keeps, func() { written(); theirs.Identity.Serial = "x" }},
 		"created later":         {keeps, func() { written(); theirs.CreatedMs++ }},
@@ -149,6 +160,31 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		}
 		if s.Discarded(3, 2, 1) || s.Discarded(3, 1, 0) {
 			t.Errorf("%s: disk 3 deletes another volume, or an empty one", name)
+		}
+	}
+}
+
+func TestAnAdoptedVolumeMayLackTheSnapshotOfAClone(t *testing.T) {
+	for theirs, want := range map[string]Loss{"same": LossNone, "deleted": LossOwnWrites, "flat": LossOwnWrites} {
+		for _, restoredServed := range []bool{false, true} {
+			r := newReunion(t)
+			r.kept.own, r.keepsRestored = raid.DiskSet{1}, !restoredServed
+			if restoredServed {
+				r.other.own = raid.DiskSet{2, 3}
+			}
+			clone := *r.kept.state.Volume(1)
+			clone.Data, clone.Origin = clone.Data.Clone(), &Origin{Parent: 1, State: Flattening}
+			clone.Data.ID = 9
+			r.kept.state.Volumes = append(r.kept.state.Volumes, new(clone))
+			if theirs == "flat" {
+				clone.Origin = nil
+			}
+			if theirs != "deleted" {
+				r.other.state.Volumes = append(r.other.state.Volumes, &clone)
+			}
+			if from, _, loss := r.choose(r.kept.state.Volume(1)); from != r.other || loss != want {
+				t.Errorf("their clone is %s: the parent loses %q", theirs, loss)
+			}
 		}
 	}
 }

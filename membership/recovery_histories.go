@@ -108,7 +108,10 @@ func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) 
 	fork := d.Fork().After
 	r := &reunion{keepsRestored: restored, kept: branchOf(kept, found, f, fork), other: branchOf(other, found, f, fork)}
 	for _, x := range found {
-		if x.Log != nil && r.atFork == nil {
+		// Nodes that were restored with their memory apply a few commands before their first mark. The
+		// original side's commands at those indexes may have raised floors.
+		restoredLog := x.Log != nil && (!x.history.Diverges(d.Restored.History) || rule.Off("KEEP_FORK_STATE"))
+		if restoredLog && r.atFork == nil {
 			r.atFork = x.Log.stateAt(fork)
 		}
 	}
@@ -176,10 +179,15 @@ func (b *branch) current(v *Volume) raid.DiskSet {
 		}
 		report := &raid.Report{Start: x.started(), EndSeq: x.LastSeq, InSyncList: x.InSyncList}
 		behind := floor.Above(v.Data, d, report) || newest.RevealsImage(d, x.started(), x.InSyncList)
-		ahead := x.started() > v.Data.LastActive
-		return x.Damaged || x.Fence < since || behind || ahead
+		return x.Damaged || x.Fence < since || behind || b.ahead(v, d)
 	}
 	return slices.DeleteFunc(v.Whole().Minus(b.disguisedImages(v)), outdated)
+}
+
+// ahead reports whether a disk has started an epoch of a volume that this history's state lacks.
+func (b *branch) ahead(v *Volume, d raid.DiskID) bool {
+	x := b.found[d][v.ID()]
+	return x != nil && x.started() > v.Data.LastActive
 }
 
 // disguisedImages returns the disks of the other history that have not started their last epoch in
@@ -248,10 +256,14 @@ func (b *branch) inactive(v *Volume, atFork *Backup) bool {
 
 // unchanged reports whether this history has certainly not written to a volume since the fork.
 func (b *branch) unchanged(v *Volume, atFork *Backup) bool {
-	if atFork == nil || v == nil {
+	if v == nil || volumeAt(atFork, v) == nil {
 		return false
 	}
-	shared, witnesses := atFork.State.Floor(v.ID()).Seq, v.Whole().And(b.own)
+	floor := atFork.State.Floor(v.ID())
+	if floor.Epoch < volumeAt(atFork, v).ProtectedFrom { // a rewind has made its seq available again
+		floor = raid.Floor{}
+	}
+	shared, witnesses := floor.Seq, v.Whole().And(b.own)
 	return b.complete(v) && len(witnesses) > 0 && b.state.Floor(v.ID()).Seq <= shared &&
 		!slices.ContainsFunc(witnesses, func(d raid.DiskID) bool { return b.found[d][v.ID()].LastSeq > shared })
 }

@@ -161,3 +161,22 @@ func TestAMachineKeepsTheHistoryOfItsDisk(t *testing.T) {
 		t.Errorf("%+v, %v", chosen, err)
 	}
 }
+
+// The restored nodes have kept their memory, so their first command has no mark. At that index, the
+// original side has recorded batch 20. The restored side has written up to its own batch 15.
+func TestALaterFloorOfTheOriginalSideHidesNoWrites(t *testing.T) {
+	c := newForkedCluster(t)
+	s := c.original.stateAt(c.original.Commit - 1).State
+	db := s.Volume(1).Data
+	db.Owner, db.Active, db.Layout.K, db.Layout.M = 1, true, 1, 2
+	raise := &RaiseFloors{Floors: []VolumeFloor{{Vol: 1, Floor: raid.Floor{Epoch: 1, Steps: 2, Seq: 20}}}}
+	c.original = logOf(t, s, 1, 3, raise, &Barrier{}, &Barrier{})
+	c.restored = logOf(t, s, 1, 2, &Barrier{}, &NodeRevoke{})
+	c.logs = []*Log{c.original, c.restored, c.restored}
+	c.volumes[0].LastSeq, c.volumes[1].LastSeq, c.volumes[2].LastSeq = 20, 15, 15
+	sources, f := c.found(0)
+	chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+	if err != nil || chosen.Outcomes[0].Loss != LossOtherWrites {
+		t.Errorf("%+v, %v", chosen, err)
+	}
+}

@@ -51,7 +51,7 @@ func (u LastUse) diverges(s *membership.State) bool {
 // using older data. The disk of a removed node that has returned from an image stops nothing.
 func (p *Policy) refuseOtherHistory(s *membership.State, d *Disk) {
 	used := d.LastUse.History
-	clusterWentBack := s.History().WentBack(used) && !rule.Off("HISTORY_DISK_NEWER")
+	clusterWentBack := s.History().SurelyWentBack(used) && !rule.Off("HISTORY_DISK_NEWER")
 	keep := refusal.Command("recover", "--keep-history", "--disk", d.Path)
 	discard := refusal.Command("disk", "add", d.Path, "--force")
 	if clusterWentBack || d.LastUse.Node == p.opt.Node {

@@ -9,10 +9,11 @@ import (
 )
 
 // historyAt returns a history that ends at index, and whose second mark follows the command after.
+// The earlier a history ends, the later it resumes, as after a restore.
 func historyAt(index, after uint64) membership.History {
 	return membership.History{Last: membership.Position{Index: index, Digest: after}, Marks: []membership.Mark{
 		{Position: membership.Position{Index: 1}},
-		{Position: membership.Position{Index: after + 2}, After: after},
+		{Position: membership.Position{Index: after + 2, WallMs: int64(10 - after)}, After: after},
 	}}
 }
 

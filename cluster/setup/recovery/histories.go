@@ -89,6 +89,8 @@ func outcomeText(x membership.Outcome) string {
 	case membership.LossOwnWrites:
 		return "too few disks have this history's data, so it gets the OTHER history's; " +
 			"any writes and snapshots that only this history has are lost"
+	case membership.LossNewer:
+		return "a disk is newer than the cluster metadata, so recent writes of either history may be lost"
 	case membership.LossOtherVolume:
 		return "exists only in the other history, and will be deleted"
 	case membership.LossData:
