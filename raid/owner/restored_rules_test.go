@@ -215,3 +215,13 @@ func TestWhichDisksARewindCombines(t *testing.T) {
 		}
 	}
 }
+
+func TestADiskWithoutTheVolumeCountsForNeitherSideOfAFork(t *testing.T) {
+	var c takeoverCase
+	c.reset()
+	c.fork()
+	reports := append(sortedReports(c.disk), diskReport{disk: 4, gone: true})
+	if got := compareSides(c.v, reports); got != (raid.Sides{Original: 1}) {
+		t.Errorf("%+v", got)
+	}
+}

@@ -427,3 +427,194 @@ func TestWritesStepTheListOnlyAtIntervals(t *testing.T) {
 		o.now += stepEveryNs / 2
 	}
 }
+
+// fourDisks is threeDisks for a 2+2 volume of one region, whose parities are on disks 3 and 4.
+func fourDisks() (disks, shardMap) {
+	v, l, _ := threeDisks(1)
+	v.Layout.M = 2
+	v.Extents[0].Shards = append(v.Extents[0].Shards, raid.Placement{Disk: 4, Gen: 40})
+	v.Members = append(v.Members, raid.Member{Disk: 4, InSync: true})
+	l = append(l, &disk{id: 4})
+	return l, newShardMap(v, raid.NewGeometry(v), l)
+}
+
+// A doubted disk may hold old data, which a parity that missed no write does not match.
+func TestWhenAParityBesideDoubtedDataIsRebuilt(t *testing.T) {
+	for name, c := range map[string]struct {
+		stale, changed, commit raid.Seq
+		doubted                raid.DiskSet
+		want                   raid.Seq // the last change; 0: the region is not copied
+	}{
+		"an unchanged region":    {5, 0, 9, raid.DiskSet{1}, unknownChange},
+		"changed before it left": {5, 3, 9, raid.DiskSet{1}, unknownChange},
+		"no disk is doubted":     {5, 3, 9, nil, 0},
+		"on an empty disk":       {0, 3, 9, raid.DiskSet{1}, unknownChange},
+		"and none is doubted":    {0, 3, 9, nil, 3},
+		"never written":          {0, 0, 9, raid.DiskSet{1}, 0},
+		"an unwritten volume":    {5, 0, 0, raid.DiskSet{1}, 0},
+	} {
+		l, at := fourDisks()
+		j := newJoin(l[3], c.stale)
+		j.planning.shards, j.changed = []raid.ShardRef{{Regions: 1}}, newLastChanges()
+		j.replies = map[uint32]regionReplies{0: {{1, 9, []raid.Seq{c.changed}}, {2, 9, []raid.Seq{0}}}}
+		j.plan(at.geo, c.doubted, c.commit)
+		if got := j.changed.get(raid.RegionKey{}).any; got != c.want || (j.total == 1) != (c.want != 0) {
+			t.Errorf("%s: %d copies, last changed by batch %d", name, j.total, got)
+		}
+	}
+}
+
+// A disk with a damaged page replies with the seq of the question, here 9.
+func TestAnIntactParityOutweighsADamagedRegionTable(t *testing.T) {
+	_, at := fourDisks()
+	replies := regionReplies{{3, 9, []raid.Seq{9}}, {4, 9, []raid.Seq{4}}}
+	if got := replies.last(at.geo, raid.RegionKey{}, 5, nil); got != (lastChange{any: 9, sure: 4}) {
+		t.Errorf("%+v", got)
+	}
+}
+
+func TestOnlyAnOwnerAfterOldDataDistrustsTheLastParities(t *testing.T) {
+	var c takeoverCase
+	for _, x := range []struct{ oldData, short bool }{{true, true}, {true, false}, {false, true}} {
+		c.reset()
+		if c.v.OldData = x.oldData; x.short {
+			c.stale(2, 4)
+			c.stale(3, 4)
+		}
+		if c.decision(); c.choice.mayBeOld != (x.oldData && x.short) {
+			t.Errorf("%+v: %+v", x, c.choice)
+		}
+	}
+}
+
+// The disk that has missed the least has data that the other resync would replace with older data.
+func TestInAShortVolumeTheNewerDiskPreemptsAResync(t *testing.T) {
+	o, older := rejoining()
+	o.forcedResync.short = true
+	o.resyncStep()
+	newer := o.disks[1]
+	newer.inSync, newer.inW = false, false
+	*o.v.Member(newer.id) = raid.Member{Disk: newer.id, Stale: 7}
+	o.resyncStep()
+	o.resyncStep()
+	if o.joins.of(older) != nil || o.joins.of(newer) == nil {
+		t.Errorf("%d resyncs, the first of disk %d", len(o.joins), o.joins[0].x.id)
+	}
+}
+
+// A suspended volume has no sources, but may be waiting for exactly this disk.
+func TestADiskThatMissedNothingRejoinsWithoutSources(t *testing.T) {
+	o, x := rejoining()
+	o.suspendedNs, o.disks[0].link.up = 1, false
+	for _, in := range []*bool{&x.inSync, &x.inW, &x.inJ} {
+		if *in = true; o.cannotResync(x) {
+			t.Error("a disk that takes part waits for a resync")
+		}
+		*in = false
+	}
+	x.away.missed = &missed{from: 6}
+	if o.resyncStep(); len(o.joins) != 1 {
+		t.Fatal("the disk does not rejoin")
+	}
+	if asks, ready := o.joins[0].askChanged(9, o.now, &o.shards); !ready || len(asks) > 0 {
+		t.Errorf("ready: %v, it asks %+v", ready, asks)
+	}
+}
+
+func TestAResyncAsksAboutAndCopiesOnlyTheMissedRegions(t *testing.T) {
+	o, x := rejoining()
+	x.away.missed = &missed{from: 6}
+	x.away.missed.rows.add(raid.RowKey{Block: raid.BlocksPerRegion})
+	j := newJoin(x, 5)
+	j.enter(10)
+	asks, _ := j.askChanged(9, 0, &o.shards)
+	for _, a := range asks {
+		if !slices.Equal(a.only, []uint32{1}) {
+			t.Errorf("disk %d is asked about the regions %v", a.x.id, a.only)
+		}
+		j.asked = map[uint64]regionsAsk{1: a}
+		j.answered(&raid.DiskReply{ID: 1, Regions: []raid.Seq{8, 8}}, 0)
+	}
+	if j.plan(o.geo, nil, 9); j.total != 1 || j.todo.pop().Region != 1 {
+		t.Errorf("%d regions are copied", j.total)
+	}
+}
+
+// An image from the middle of a resync lacks copies, although no batch has committed since.
+func TestWhenTheEndOfAResyncOutdatesImages(t *testing.T) {
+	for name, prevent := range map[string]func(*Owner, *join){
+		"":                 func(*Owner, *join) {},
+		"nothing copied":   func(_ *Owner, j *join) { j.total = 0 },
+		"suspended":        func(o *Owner, _ *join) { o.suspendedNs = 1 },
+		"before level 12":  func(o *Owner, _ *join) { o.lists.watermarks = false },
+		"without any list": func(o *Owner, _ *join) { o.lists.enabled = false },
+	} {
+		o, x := rejoining()
+		o.RecordWatermarks()
+		o.resyncStep()
+		j := o.joins[0]
+		j.total = 1
+		prevent(o, j)
+		o.lastFill(j)
+		if o.filledReply(x, &raid.DiskReply{ID: j.id}); (o.lists.stepsOwed > 0) != (name == "") {
+			t.Errorf("%q: %d steps are owed", name, o.lists.stepsOwed)
+		}
+	}
+}
+
+func TestOnlyAMigrationsProgressStepsTheList(t *testing.T) {
+	var lists inSyncLists
+	for _, regions := range []uint32{0, 1} {
+		if lists.noteCopied(regions); lists.needsStep(0) != (regions > 0) {
+			t.Errorf("%d regions are copied: %+v", regions, lists)
+		}
+	}
+}
+
+func TestBeforeLevel7NothingWaitsForAList(t *testing.T) {
+	o, x := rejoining()
+	o.lists.enabled, o.disks[0].chain.known = false, false
+	first := o.lists.current.No
+	o.lists.change(raid.DiskSet{1})
+	o.lists.stepIfDue(o.disks, &o.progress)
+	if !o.lists.mayAnswer(o.disks) || !o.lists.mayName(x, o.disks) || o.lists.current.No != first {
+		t.Errorf("%+v", o.lists)
+	}
+}
+
+// Waiting for the node's budget is not a disk's silence, and a reply shows that the disk works.
+func TestOnlySilenceRepeatsTheQuestionsOfAResync(t *testing.T) {
+	o, x := rejoining()
+	j := newJoin(x, 5)
+	j.asks, j.asked = append(j.askHeld(0), regionsAsk{x: x, held: true}), map[uint64]regionsAsk{}
+	j.ask(1, 60*second)
+	j.ask(2, 61*second)
+	if want := 60*second + changedAgainNs; j.againNs != want {
+		t.Errorf("it asks again after %d s, want %d", j.againNs/second, want/second)
+	}
+	j.answered(&raid.DiskReply{ID: 1}, 65*second)
+	if want := 65*second + heldAgainNs; j.againNs != want {
+		t.Errorf("after a reply, it asks again after %d s, want %d", j.againNs/second, want/second)
+	}
+
+	o.cfg.Scheduler.budgets.tables.bytes = tableBytesMax + tableReserveBytes
+	o.resyncStep()
+	j = o.joins[0]
+	j.step, o.now = joinAsking, o.now+2*changedAgainNs
+	if o.continueJoin(j); j.repeats > 0 {
+		t.Error("a question that was never sent is repeated")
+	}
+}
+
+func TestAResyncKeepsTheRepliesOfAtMostAsksMaxExtents(t *testing.T) {
+	j := &join{asks: make([]regionsAsk, 1), replies: map[uint32]regionReplies{}}
+	for extent := range uint32(asksMax) {
+		if !j.wantsToAsk() {
+			t.Fatalf("it stops asking at %d extents", extent)
+		}
+		j.replies[extent] = nil
+	}
+	if j.wantsToAsk() {
+		t.Error("it asks about further extents")
+	}
+}

@@ -485,3 +485,34 @@ func TestWithOnlyOldDataEveryStartedDiskNamesItsEpoch(t *testing.T) {
 		t.Errorf("epochs %v", got)
 	}
 }
+
+// The Start goes out with the activation, and only a disk that was left out misses the kept batch.
+func TestAnActivationStartsTheKeptDisksAndTracksTheOthers(t *testing.T) {
+	var c takeoverCase
+	for _, tracks := range []bool{false, true} {
+		c.reset()
+		c.silence(3)
+		o := c.candidate()
+		if tracks {
+			o.cfg.Written = func(*raid.ReqHeader) (uint64, int) { return 0, raid.BlockBytes }
+		}
+		_, fx := c.answer(o, 0, 1, 2)
+		v, err := c.v.Apply(fx.Proposals[0])
+		if err != nil {
+			t.Fatal(err)
+		}
+		v.Member(1).Stale = 5 // an in-sync disk's S means nothing
+		o.fx.Requests = nil
+		o.SetVolume(o.now, v)
+		var started raid.DiskSet
+		for _, r := range o.fx.Requests {
+			if start, ok := r.(*raid.ReqStart); ok {
+				started = started.With(start.Disk)
+			}
+		}
+		tracked := o.disks.where(func(x *disk) bool { return x.away.missed != nil })
+		if !slices.Equal(started, raid.DiskSet{1, 2}) || tracked.Has(1) || tracked.Has(3) != tracks {
+			t.Errorf("it starts %v, and tracks what %v miss", started, tracked)
+		}
+	}
+}
