@@ -146,3 +146,19 @@ func TestOnlyARewindPinsTheParentAgain(t *testing.T) {
 		}
 	}
 }
+
+// The state at the fork shows what either side has changed, so any one log that holds it suffices.
+func TestACompactedLogDoesNotHideTheStateAtTheFork(t *testing.T) {
+	c := newForkedCluster(t)
+	c.volumes[2].LastSeq++ // only the kept side has written
+	d := FindDivergence(c.found(1))
+	c.logs[0] = logOf(t, c.original.committedState().State, 1, 0)
+	sources, f := c.found(1)
+	chosen, err := KeepHistory(sources, f, d)
+	if err != nil {
+		t.Fatal(err)
+	}
+	if db := chosen.Outcomes[0]; db.Loss != LossNone {
+		t.Errorf("it loses %q", db.Loss)
+	}
+}
