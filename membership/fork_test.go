@@ -147,13 +147,15 @@ func TestOnlyARewindPinsTheParentAgain(t *testing.T) {
 	}
 }
 
-// The state at the fork shows what either side has changed, so any one log that holds it suffices.
+// The state at the fork shows what either side has changed, so one restored log with it suffices.
 func TestACompactedLogDoesNotHideTheStateAtTheFork(t *testing.T) {
 	c := newForkedCluster(t)
 	c.volumes[2].LastSeq++ // only the kept side has written
 	d := FindDivergence(c.found(1))
-	c.logs[0] = logOf(t, c.original.committedState().State, 1, 0)
+	backup := c.restored.committedState()
+	c.logs[2] = logOf(t, backup.State, 2, 0)
 	sources, f := c.found(1)
+	sources = slices.Insert(sources, 0, Source{Copy: backup, Disk: f.Disks[0].UUID}) // it has no log at all
 	chosen, err := KeepHistory(sources, f, d)
 	if err != nil {
 		t.Fatal(err)
