@@ -164,3 +164,13 @@ func TestACompactedLogDoesNotHideTheStateAtTheFork(t *testing.T) {
 		t.Errorf("it loses %q", db.Loss)
 	}
 }
+
+func TestAnotherMachinesDiskDoesNotChooseTheHistory(t *testing.T) {
+	c := newForkedCluster(t)
+	sources, f := c.found(0)
+	sources = append(sources, Source{Copy: c.restored.committedState(), Machine: 1, Disk: f.Disks[1].UUID})
+	d := FindDivergence(sources, f)
+	if chosen, err := KeepHistory(sources, f, d); err != nil || chosen.Restored {
+		t.Errorf("%+v, %v", chosen, err)
+	}
+}
