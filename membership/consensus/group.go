@@ -38,8 +38,8 @@ type Options struct {
 	Observer        Observer // may be nil
 }
 
-// An Observer follows the state command by command, for the event log. It has no influence on any
-// decision. The Group calls it in the caller's goroutine, so its methods must not block.
+// An Observer follows the state command by command, for the event log, and dates the commands.
+// The Group calls it in the caller's goroutine, so its methods must not block.
 type Observer interface {
 	// WallMs returns Header.WallMs for a command that this node proposes.
 	WallMs(membership.Body) int64
