@@ -94,3 +94,12 @@ func (s *State) CheckSpare(x, lost *Disk) error {
 
 // ErrStillInSync says that a volume has yet to go on without a lost disk.
 var ErrStillInSync = fmt.Errorf("the volume must first mark the disk as out of sync: %w", ErrInUse)
+
+// NumberAfterRecovery returns the number with which a recovery labels a disk that has the given
+// one. A forgotten spare keeps its number, because its node would otherwise delete its shards.
+func (d *Disk) NumberAfterRecovery(labelled raid.DiskID) raid.DiskID {
+	if d.KnownAs(labelled) {
+		return d.ID
+	}
+	return labelled
+}

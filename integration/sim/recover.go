@@ -311,7 +311,7 @@ func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State
 				continue // this disk gets its new identity when its node opens it
 			}
 			if row := s.DiskUUID(d.uuid); row != nil {
-				d.id, d.gen, d.cluster = row.ID, row.AttachGen, id
+				d.id, d.gen, d.cluster = row.NumberAfterRecovery(d.id), row.AttachGen, id
 				if err := store.SetIdentity(d.dev, d.identity()); err != nil {
 					w.fail("disk %d: %v", d.number, err)
 				}

@@ -192,12 +192,8 @@ func (r *Recovery) Found() error {
 				Witness: n.Witness, Seeds: seeds}}}
 		for _, d := range m.Disks {
 			if row := s.DiskUUID(d.Ident.UUID); row != nil {
-				id := store.Identity{Cluster: f.Cluster, UUID: row.UUID, Disk: row.ID, AttachGen: row.AttachGen}
-				// A forgotten spare keeps its number. Otherwise its node would delete its shards.
-				if !row.KnownAs(d.Ident.Disk) {
-					id.Disk = d.Ident.Disk
-				}
-				all[i].Disks[d.Path] = id
+				all[i].Disks[d.Path] = store.Identity{Cluster: f.Cluster, UUID: row.UUID,
+					Disk: row.NumberAfterRecovery(d.Ident.Disk), AttachGen: row.AttachGen}
 			}
 		}
 	}
