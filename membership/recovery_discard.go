@@ -47,6 +47,8 @@ type Outcome struct {
 	Loss   Loss
 	Erased raid.DiskSet // its disks that delete their data
 
+	Adopted bool // it continues with the other history's data
+
 	GrownBytes uint64 // its size in the discarded history, if that is larger; otherwise 0
 	SizeBytes  uint64 // its size afterwards
 }
@@ -55,6 +57,7 @@ type Outcome struct {
 const (
 	LossOtherWrites Loss = "other_writes" // what the other history has written since the fork
 	LossOwnWrites   Loss = "own_writes"   // too few disks have the kept history, so it uses the other
+	LossReplaced    Loss = "replaced"     // likewise, but only the other history has changed it
 	LossOtherVolume Loss = "other_volume" // only the other history has the volume
 )
 
@@ -93,6 +96,7 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 			loss = LossNewer
 		}
 		outcome := Outcome{Volume: v, Loss: loss, Erased: w.Data.Disks().And(disks), SizeBytes: w.SizeBytes()}
+		outcome.Adopted = from == r.other
 		if largest := r.largestSize(v); largest > w.SizeBytes() {
 			outcome.GrownBytes = largest
 		}
@@ -101,6 +105,10 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 		outcomes = append(outcomes, outcome)
 	}
 	s.Recoveries.Discards = slices.Concat(s.Recoveries.Discards, discards)
+	if s.Groups.LastSet > 0 && slices.ContainsFunc(outcomes, func(x Outcome) bool { return x.Adopted }) {
+		// Both histories have used these numbers. The other's sets become manual snapshots (G9).
+		s.Groups.Skipped = slices.Concat([]SetNumbers{{1, s.Groups.LastSet}}, s.Groups.Skipped)
+	}
 	for i := range s.Disks { // all of them confirm their pending shards again
 		s.ungrow(s.Disks[i].ID)
 	}
@@ -125,36 +133,30 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 	neverServed := w != nil && restored.neverServed(old, r.atFork)
 	adoptable := r.adopted(v) != nil && !rule.Off("KEEP_FALLBACK")
 	seqsCompare := w != nil && !lostWrites(v, r.atFork) && !lostWrites(w, r.atFork)
+	otherUnchanged := seqsCompare && r.other.unchanged(w, r.atFork)
 	switch {
 	case r.kept.holds(v, r.kept.own):
 		onlyHere := w == nil && r.other.state.Initialised()
-		return r.kept, false, lossUnless(onlyHere || (seqsCompare && r.other.unchanged(w, r.atFork)), LossOtherWrites)
+		return r.kept, false, lossUnless(onlyHere || otherUnchanged, LossOtherWrites)
 	case adoptable && r.other.holds(w, r.other.own):
-		intact := seqsCompare && r.kept.unchanged(v, r.atFork) && r.sharesClones(v)
-		return r.other, false, lossUnless(intact, LossOwnWrites)
+		if !seqsCompare || !r.kept.unchanged(v, r.atFork) {
+			return r.other, false, LossOwnWrites
+		}
+		return r.other, false, lossUnless(otherUnchanged, LossReplaced)
 	case neverServed && (adoptable || original == r.kept) && !rule.Off("KEEP_SHARED"):
 		if row := original.volume(v); !original.holds(row, row.Whole()) {
 			return original, true, LossData
 		}
-		return original, true, lossUnless(original == r.kept || r.sharesClones(v), LossOwnWrites)
+		return original, true, lossUnless(original == r.kept || otherUnchanged, LossReplaced)
 	}
 	return r.kept, false, LossData
 }
 
-// erasesNewer reports whether one of the disks may hold the newest writes of the history from, whose
-// state is then only a metadata backup. It may also hold the other history's, so it cannot be used.
+// erasesNewer reports whether one of the disks may hold writes of the history from that its
+// metadata backup lacks. They may also be the other history's, so the disk cannot be used.
 func (r *reunion) erasesNewer(from *branch, v *Volume, disks raid.DiskSet) bool {
 	exclusive := from.own.Minus(r.kept.own.And(r.other.own))
 	return slices.ContainsFunc(disks.And(exclusive), func(d raid.DiskID) bool { return from.ahead(v, d) })
-}
-
-// sharesClones reports whether the other history has all kept clones of a volume. Otherwise it may
-// have deleted their snapshots.
-func (r *reunion) sharesClones(parent *Volume) bool {
-	return !slices.ContainsFunc(ClonesOf(r.kept.state.Volumes, parent.ID()), func(clone *Volume) bool {
-		theirs := r.other.volume(clone)
-		return theirs == nil || !theirs.Origin.Pins()
-	})
 }
 
 // largestSize returns the size of a volume in the history in which it has grown further.

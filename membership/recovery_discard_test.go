@@ -87,7 +87,8 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 		"the other side's is later": {keeps, func() { laterImage(3, 1) }},
 		"ours has an unknown epoch": {shares, func() { laterImage(1, 2) }},
 
-		"too few disks": {adopts, outnumbered},
+		"too few disks":          {adopts, outnumbered},
+		"and theirs has changed": {`200, erases [1], loses "replaced"`, func() { outnumbered(); written() }},
 		"and ours was rewound": {`200, erases [1], loses "own_writes"`, func() {
 			outnumbered()
 			own.Data.ProtectedFrom = 2
@@ -111,9 +112,14 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 			theirs.Data.Member(1).InSync = false
 		}},
 
-		"no side has enough":      {shares, split},
-		"and a clone of theirs":   {shares, func() { split(); unadoptable() }},
-		"we were restored":        {`200, erases [], loses ""`, func() { split(); r.keepsRestored = true }},
+		"no side has enough":    {shares, split},
+		"and a clone of theirs": {shares, func() { split(); unadoptable() }},
+		"we were restored":      {`200, erases [], loses ""`, func() { split(); r.keepsRestored = true }},
+		"and lack their writes": {`200, erases [], loses "replaced"`, func() {
+			split()
+			written()
+			r.keepsRestored = true
+		}},
 		"and cannot adopt it":     {lost, func() { split(); unadoptable(); r.keepsRestored = true }},
 		"they may have served it": {lost, func() { split(); r.other.found[2][1].Damaged = true }},
 		"they have deleted it":    {lost, func() { split(); r.other.state.Volumes = nil }},
@@ -164,27 +170,16 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 	}
 }
 
-func TestAnAdoptedVolumeMayLackTheSnapshotOfAClone(t *testing.T) {
-	for theirs, want := range map[string]Loss{"same": LossNone, "deleted": LossOwnWrites, "flat": LossOwnWrites} {
-		for _, restoredServed := range []bool{false, true} {
-			r := newReunion(t)
-			r.kept.own, r.keepsRestored = raid.DiskSet{1}, !restoredServed
-			if restoredServed {
-				r.other.own = raid.DiskSet{2, 3}
-			}
-			clone := *r.kept.state.Volume(1)
-			clone.Data, clone.Origin = clone.Data.Clone(), &Origin{Parent: 1, State: Flattening}
-			clone.Data.ID = 9
-			r.kept.state.Volumes = append(r.kept.state.Volumes, new(clone))
-			if theirs == "flat" {
-				clone.Origin = nil
-			}
-			if theirs != "deleted" {
-				r.other.state.Volumes = append(r.other.state.Volumes, &clone)
-			}
-			if from, _, loss := r.choose(r.kept.state.Volume(1)); from != r.other || loss != want {
-				t.Errorf("their clone is %s: the parent loses %q", theirs, loss)
-			}
+func TestAnAdoptedVolumeKeepsTheMembersOfUnknownGroupSnapshots(t *testing.T) {
+	for _, adopts := range []bool{false, true} {
+		r := newReunion(t)
+		r.kept.state.Groups.nextSetID(Nonce{1}, 0)
+		theirs := r.other.state.Groups.nextSetID(Nonce{2}, 0)
+		if adopts {
+			r.kept.own, r.other.own = raid.DiskSet{1}, raid.DiskSet{2, 3}
+		}
+		if s, outcomes := r.decide(); s.Groups.Forgotten(theirs) != adopts || outcomes[0].Adopted != adopts {
+			t.Errorf("adopts: %t, skipped sets: %v", adopts, s.Groups.Skipped)
 		}
 	}
 }

@@ -108,8 +108,8 @@ func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) 
 	fork := d.Fork().After
 	r := &reunion{keepsRestored: restored, kept: branchOf(kept, found, f, fork), other: branchOf(other, found, f, fork)}
 	for _, x := range found {
-		// Nodes that were restored with their memory apply a few commands before their first mark. The
-		// original side's commands at those indexes may have raised floors.
+		// Nodes that were restored with their memory apply a few commands before their first mark.
+		// The original side's commands at those indexes may have raised floors.
 		restoredLog := x.Log != nil && (!x.history.Diverges(d.Restored.History) || rule.Off("KEEP_FORK_STATE"))
 		if restoredLog && r.atFork == nil {
 			r.atFork = x.Log.stateAt(fork)

@@ -64,7 +64,7 @@ func TestKeepingAHistory(t *testing.T) {
 		"only the kept side has written":  {written(2), 1, LossNone, raid.DiskSet{1}},
 		"the other side has written":      {written(0), 1, LossOtherWrites, raid.DiskSet{1}},
 		"one shard cannot keep its write": {written(0), 0, LossOwnWrites, raid.DiskSet{1}},
-		"one shard without a write":       {written(1), 0, LossNone, raid.DiskSet{1}},
+		"one shard without a write":       {written(1), 0, LossReplaced, raid.DiskSet{1}},
 		"a missing disk is not trusted": {
 			func(c *forkedCluster) { c.logs[2] = nil }, 0, LossData, raid.DiskSet{2, 3}},
 		"a damaged disk": {

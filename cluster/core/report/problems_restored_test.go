@@ -33,3 +33,16 @@ func TestAVolumeThatItsOwnerCannotServeMayBeOnRestoredDisks(t *testing.T) {
 		}
 	}
 }
+
+func TestAResyncOntoAnOvercommittedDiskNeedsSpace(t *testing.T) {
+	for usedMiB, want := range map[uint64]string{100: "resyncs automatically", 107: "disk 2 lacks 7 MiB"} {
+		s := Status{Disks: []DiskStatus{
+			{ID: 1, State: "ok", CapacityMiB: 100, UsedMiB: 200},
+			{ID: 2, State: "ok", CapacityMiB: 100, UsedMiB: usedMiB},
+		}}
+		s.volumeProblem(&VolumeStatus{Address: "e7.1", Health: "degraded", Stale: raid.DiskSet{2}})
+		if do := s.Problems[0].Do; !strings.Contains(do, want) {
+			t.Errorf("%d MiB: %q", usedMiB, do)
+		}
+	}
+}

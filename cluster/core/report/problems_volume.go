@@ -78,6 +78,10 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			// A stale disk that works, such as one that replaced a lost one, will be filled soon.
 			do = "bring back the disk or its node; the resync then starts automatically"
 		}
+		if d := s.overcommitted(v.Stale); d != nil {
+			do = fmt.Sprintf("disk %d lacks %d MiB for its shards, so free space on it: "+
+				"delete or migrate a volume that uses it", d.ID, d.UsedMiB-d.CapacityMiB)
+		}
 		if d := s.orphanHolder(v.ID, v.Stale); d != 0 {
 			do = orphanHolderText(d)
 		}
@@ -206,4 +210,15 @@ func progress(r []raid.ResyncStatus) string {
 		text += fmt.Sprintf("; disk %d: %s", x.Disk, x.Text())
 	}
 	return text
+}
+
+// overcommitted returns one of the disks to which more is allocated than it holds, or nil. That can
+// happen if a recovery combines the volumes of two histories.
+func (s *Status) overcommitted(disks []raid.DiskID) *DiskStatus {
+	for i := range s.Disks {
+		if d := &s.Disks[i]; d.State == "ok" && d.UsedMiB > d.CapacityMiB && slices.Contains(disks, d.ID) {
+			return d
+		}
+	}
+	return nil
 }

@@ -56,6 +56,7 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 	if len(p.Missing) > 0 {
 		p.Notes = append(p.Notes, "a missing disk may have either history, so it is erased when it is attached")
 	}
+	p.Notes = slices.Concat(p.Notes, splitGroups(p.state, p.chosen.Outcomes), overcommittedDisks(p.state))
 	for _, x := range p.chosen.Outcomes {
 		if x.Loss == membership.LossOtherVolume {
 			p.Volumes = append(p.Volumes, Volume{ID: x.Volume.ID(), Name: x.Volume.Name, Loss: x.Loss,
@@ -82,6 +83,34 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 	}
 }
 
+// splitGroups returns a note for each group whose volumes continue from different histories.
+func splitGroups(s *membership.State, outcomes []membership.Outcome) (notes []string) {
+	adopted := map[raid.VolumeID]bool{}
+	for _, x := range outcomes {
+		if x.Adopted {
+			adopted[x.Volume.ID()] = true
+		}
+	}
+	for _, g := range s.Groups.All {
+		if slices.ContainsFunc(g.Volumes, func(id raid.VolumeID) bool { return adopted[id] != adopted[g.Volumes[0]] }) {
+			notes = append(notes, fmt.Sprintf("the volumes of group %s get data of different histories, "+
+				"so they may not be consistent with each other", g.Name))
+		}
+	}
+	return notes
+}
+
+// overcommittedDisks returns a note for each disk that cannot hold what both histories allocated.
+func overcommittedDisks(s *membership.State) (notes []string) {
+	for _, d := range s.Space() {
+		if d.FreeMiB < 0 {
+			notes = append(notes, fmt.Sprintf("disk %d lacks %s for the volumes of both histories, so some of them "+
+				"are not rebuilt until you free space", d.ID, humanize.IBytes(uint64(-d.FreeMiB)<<20)))
+		}
+	}
+	return notes
+}
+
 func outcomeText(x membership.Outcome) string {
 	switch x.Loss {
 	case membership.LossOtherWrites:
@@ -89,6 +118,9 @@ func outcomeText(x membership.Outcome) string {
 	case membership.LossOwnWrites:
 		return "too few disks have this history's data, so it gets the OTHER history's; " +
 			"any writes and snapshots that only this history has are lost"
+	case membership.LossReplaced:
+		return "too few disks have this history's data, so it gets the OTHER history's; " +
+			"that history may have overwritten data and deleted snapshots"
 	case membership.LossNewer:
 		return "a disk is newer than the cluster metadata, so recent writes of either history may be lost"
 	case membership.LossOtherVolume:

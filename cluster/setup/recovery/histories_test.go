@@ -1,0 +1,54 @@
+package recovery
+
+import (
+	"strings"
+	"testing"
+
+	"clade/membership"
+	"clade/raid"
+)
+
+// Volume db gets the other history's data, and is then too large for disk 1 beside volume log.
+func TestThePreviewNamesWhatTwoHistoriesDoNotShare(t *testing.T) {
+	t.Parallel()
+	s := &membership.State{Disks: []membership.Disk{{ID: 1, CapacityMiB: 13}, {ID: 2, CapacityMiB: 16}}}
+	p := &Plan{state: s, chosen: &membership.Chosen{Restored: true}}
+	for i, name := range []string{"db", "log"} {
+		extent := raid.Extent{Regions: 8, Shards: []raid.Placement{{Disk: 1}, {Disk: 2}}}
+		data := &raid.Volume{ID: raid.VolumeID(i + 1), Extents: []raid.Extent{extent}}
+		s.Volumes = append(s.Volumes, &membership.Volume{Name: name, Data: data})
+		p.Volumes = append(p.Volumes, Volume{ID: data.ID, Name: name})
+	}
+	s.Groups.All = []*membership.Group{
+		{Name: "app", Volumes: []raid.VolumeID{1, 2}},
+		{Name: "single", Volumes: []raid.VolumeID{1}},
+	}
+	p.chosen.Outcomes = []membership.Outcome{
+		{Volume: s.Volumes[0], Loss: membership.LossReplaced, Adopted: true, GrownBytes: 16 << 20, SizeBytes: 8 << 20},
+		{Volume: s.Volumes[1]},
+	}
+	p.addOutcomes(&membership.Divergence{})
+
+	text := strings.Join(append(p.Notes, p.Keeps, p.Volumes[0].Says), "\n")
+	for phrase, want := range map[string]bool{
+		"restored": true, "gets the OTHER history's": true, "from 16 MiB to 8.0 MiB": true,
+		"group app": true, "group single": false, "disk 1 lacks 3.0 MiB": true, "disk 2": false,
+	} {
+		if strings.Contains(text, phrase) != want {
+			t.Errorf("want %q: %t, in:\n%s", phrase, want, text)
+		}
+	}
+	if lost, _ := p.Losses(nil); len(lost) != 1 || lost[0] != "db" {
+		t.Errorf("the operator must accept a loss of %v", lost)
+	}
+}
+
+func TestANamedDiskIsTheFirstSource(t *testing.T) {
+	t.Parallel()
+	m := &remains{Sources: []remainingState{{Where: "/var/lib/clade"}, {Where: "/dev/sdb"}, {Where: "/dev/sdc"}}}
+	m.preferSource("/dev/sdc")
+	m.preferSource("/dev/sdx")
+	if len(m.Sources) != 3 || m.Sources[0].Where != "/dev/sdc" {
+		t.Errorf("%+v", m.Sources)
+	}
+}
