@@ -3,6 +3,7 @@ package sim
 import (
 	"errors"
 	"fmt"
+	"slices"
 
 	"clade/membership"
 	"clade/raid"
@@ -186,11 +187,15 @@ func (d *hostDisk) mayBeHalfFilled(x store.Damage) bool {
 	if s == nil && d.h.w.shape.backsUp() {
 		return true // all processes have ended: nobody can tell
 	}
-	if s == nil || s.Volume(x.Volume) == nil || x.Place != "block" && x.Place != "page" {
+	volumes := d.h.w.checks.latest // as the last processes have left them
+	if s != nil {
+		volumes = s.Volumes
+	}
+	i := slices.IndexFunc(volumes, func(v *membership.Volume) bool { return v.ID() == x.Volume })
+	if i < 0 || x.Place != "block" && x.Place != "page" {
 		return false
 	}
-	m := s.Volume(x.Volume).Data.Member(d.id)
-	return m == nil || !m.InSync
+	return !volumes[i].Data.InSync().Has(d.id)
 }
 
 // rotWithin is the part of an area in which sectors rot: shards are allocated from the front, so data is there. The journal is used all round.
