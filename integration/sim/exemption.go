@@ -55,6 +55,7 @@ const (
 	needsBackup
 	damagedImage
 	rewoundClone
+	rewoundListing
 	exemptionKinds
 )
 
@@ -103,6 +104,7 @@ var exemptionNames = [exemptionKinds]string{
 	needsBackup:          "restore leaves no complete copy of a volume",
 	damagedImage:         "volume is given up because its images report damage",
 	rewoundClone:         "clone is rewound to an origin that may be deleted",
+	rewoundListing:       "rewind may restore a snapshot that was never listed",
 }
 
 // exemptions counts how often each exemption has applied.

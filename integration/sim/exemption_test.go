@@ -61,6 +61,39 @@ func (s *scriptedHistory) config(at int64, mac aoe.MAC, tag uint32, ccmd byte, t
 	s.emitted(at+5, 1, 1, configFrame(mac, tag, ccmd, text, true, false))
 }
 
+// unlistedSnapshot plays a snapshot that first appears after a rewind. It holds a value that was
+// overwritten before an earlier list, which was requested at 40 and answered at 45.
+func (s *scriptedHistory) unlistedSnapshot(snapshot wire.Snapshot, rewind goneBack) {
+	s.write(10, 1, macX, 1, 5, 100)
+	s.write(30, 1, macX, 2, 5, 200)
+	w, m := &world{history: s.history}, &s.volume(0, 1).moments
+	w.sched.nowNs = 45
+	m.listed(w, nil, 40)
+	m.rewinds = append(m.rewinds, rewind)
+	w.sched.nowNs = 75
+	m.listed(w, []wire.Snapshot{snapshot}, 70)
+	m.all[0].saw(w, map[uint64]uint64{5: 100}, "read")
+}
+
+func TestWhichUnlistedSnapshotsARewindRestores(t *testing.T) {
+	for name, c := range map[string]struct {
+		snapshot wire.Snapshot
+		rewind   goneBack
+		legal    bool
+	}{
+		"temporary":               {wire.Snapshot{Name: "clone-1"}, goneBack{38, 60}, true},
+		"manual":                  {wire.Snapshot{Name: "s1"}, goneBack{38, 60}, false},
+		"listed after the rewind": {wire.Snapshot{Scheduled: true}, goneBack{38, 39}, false},
+	} {
+		s := newScripted()
+		s.unlistedSnapshot(c.snapshot, c.rewind)
+		s.judge()
+		if (len(s.failures) == 0) != c.legal {
+			t.Errorf("%s: the checker reports %q", name, s.failures)
+		}
+	}
+}
+
 var historyExemptions = map[exemption]exemptionCase{
 	repeatedAnswer: historyCase("an answer to nothing", func(s *scriptedHistory, legal bool) {
 		s.write(10, 1, macX, 1, 5, 100)
@@ -108,6 +141,9 @@ var historyExemptions = map[exemption]exemptionCase{
 		s.write(30, 1, macX, 2, 5, 200)
 		s.volume(0, 1).losses.backs = []goneBack{{since: choose[int64](legal, 25, 45), at: 50}}
 		s.read(60, 1, macX, 3, 5, 100)
+	}),
+	rewoundListing: historyCase("not linearizable", func(s *scriptedHistory, legal bool) {
+		s.unlistedSnapshot(wire.Snapshot{Scheduled: true}, goneBack{since: choose[int64](legal, 45, 46), at: 60})
 	}),
 	unansweredRollback: historyCase("not linearizable", func(s *scriptedHistory, legal bool) {
 		s.write(10, 1, macX, 1, 5, 100)

@@ -38,14 +38,18 @@ type rollback struct {
 	fromNs, toNs int64
 }
 
+// listing is a request for the list of snapshots that was answered.
+type listing struct{ askedNs, answeredNs int64 }
+
 // moments are the snapshots of a volume.
 type moments struct {
 	all       []*moment
 	remains   []*moment // what a survey has found of snapshots that were never read
 	byID      map[string]*moment
 	askedNs   map[string]int64 // by name
-	listedNs  int64            // when the last list was asked for
-	rolling   *rollback        // requested, but not known to have taken effect
+	listings  []listing
+	rewinds   []goneBack
+	rolling   *rollback // requested, but not known to have taken effect
 	rollbacks []*rollback
 	deleted   bool              // the volume was deleted, and its slot may have stayed empty
 	image     map[uint64][]byte // at the end: the blocks of a mapped volume as the disks have them
@@ -58,17 +62,35 @@ func (m *moments) asked(name string, nowNs int64) {
 	m.askedNs[name] = nowNs
 }
 
+// createdAfter returns the earliest creation time of a snapshot that no list has contained yet.
+// That is normally when the last list was requested. But an expiring snapshot can be created and
+// deleted between two lists, and a rewind can undo the deletion. So a list from a period that was
+// rewound says nothing about such a snapshot.
+func (m *moments) createdAfter(exempt *exemptions, expires bool) int64 {
+	for _, l := range slices.Backward(m.listings) {
+		rewound := slices.ContainsFunc(m.rewinds, func(g goneBack) bool {
+			return l.answeredNs >= g.since && l.askedNs <= g.at
+		})
+		if !exempt.when(rewoundListing, expires && rewound) {
+			return l.askedNs
+		}
+	}
+	return 0
+}
+
 // seen notes that a snapshot exists now.
 func (m *moments) seen(w *world, s *wire.Snapshot) {
 	if m.byID[s.ID] != nil {
 		return
 	}
-	x := &moment{id: s.ID, name: s.Name, fromNs: max(m.listedNs, m.askedNs[s.Name]), toNs: w.sched.nowNs, doomed: s.Scheduled}
+	temporary := strings.HasPrefix(s.Name, "clone-") // it is deleted when no clone needs it
+	expires := s.Scheduled || temporary
+	x := &moment{id: s.ID, name: s.Name, toNs: w.sched.nowNs, doomed: expires,
+		fromNs: max(m.createdAfter(&w.history.exempt, expires), m.askedNs[s.Name])}
 	switch {
 	case s.Scheduled:
 		w.count.hit("scheduled snapshot")
-	case strings.HasPrefix(s.Name, "clone-"): // it is deleted when no clone needs it
-		x.doomed = true
+	case temporary:
 	case !strings.HasPrefix(s.Name, "before-rollback-"):
 		w.count.hit("snapshot taken")
 	case m.rolling == nil:
@@ -90,7 +112,7 @@ func (m *moments) listed(w *world, list []wire.Snapshot, askedNs int64) {
 	for i := range list {
 		m.seen(w, &list[i])
 	}
-	m.listedNs = askedNs
+	m.listings = append(m.listings, listing{askedNs, w.sched.nowNs})
 	for _, x := range m.all {
 		there := slices.ContainsFunc(list, func(s wire.Snapshot) bool { return s.ID == x.id })
 		if (there && x.gone) || (!there && !x.doomed) {

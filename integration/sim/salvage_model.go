@@ -222,6 +222,7 @@ func (c *invariants) followSalvage(was, now *membership.Volume) {
 		}
 	}
 	c.forced(d, d.LastActive, true)
+	h.moments.rewinds = append(h.moments.rewinds, goneBack{c.wholeNs[d.ID], c.w.sched.nowNs})
 	for _, x := range h.moments.all {
 		x.doomed = x.doomed || x.toNs >= c.wholeNs[d.ID]
 		x.gone = false
