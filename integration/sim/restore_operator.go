@@ -261,9 +261,6 @@ func (r *restorer) chooseHistory(sources []membership.Source, f *membership.Reco
 	for i, x := range chosen.Outcomes {
 		r.w.note("volume %d: loss %q, erased disks %v", x.Volume.ID(), x.Loss, x.Erased)
 		switch {
-		case x.Loss == membership.LossNewer:
-			r.ledgers[i].discardOriginal()
-			r.ledgers[i].discardRestored()
 		case x.Loss != membership.LossOtherWrites && x.Loss != membership.LossOwnWrites:
 		case keepsRestored == (x.Loss == membership.LossOtherWrites):
 			r.ledgers[i].discardOriginal()
