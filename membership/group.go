@@ -61,7 +61,8 @@ type Groups struct {
 	LastSet   uint64   `json:"last_set,omitempty"` // the highest number that a set has had
 	// Skipped lists the numbers of sets whose fate a recovery did not know (G9).
 	Skipped []SetNumbers `json:"skipped,omitempty"`
-	// Detached lists the undo snapshots that volumes may have had when they left a rollback (G13).
+	// Detached lists the undo snapshots that volumes may have had when they left a rollback (G13),
+	// and the members that volumes have brought along from another history.
 	Detached []DetachedMember `json:"detached,omitempty"`
 	// Backups is here because its rows own sets, and change together with them. Feature level 12.
 	Backups Backups `json:"backups,omitzero"`

@@ -80,6 +80,7 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 		if from == r.other {
 			w = *r.adopted(v)
 			s.Recoveries.Floors = s.Recoveries.Floors.without(v.ID())
+			s.Groups.Detached = slices.Concat(s.Groups.Detached, r.foreignMembers(v.ID()))
 		}
 		w.Data = w.Data.Clone()
 		w.Data.Epoch = below
@@ -105,10 +106,6 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 		outcomes = append(outcomes, outcome)
 	}
 	s.Recoveries.Discards = slices.Concat(s.Recoveries.Discards, discards)
-	if s.Groups.LastSet > 0 && slices.ContainsFunc(outcomes, func(x Outcome) bool { return x.Adopted }) {
-		// Both histories have used these numbers. The other's sets become manual snapshots (G9).
-		s.Groups.Skipped = slices.Concat([]SetNumbers{{1, s.Groups.LastSet}}, s.Groups.Skipped)
-	}
 	for i := range s.Disks { // all of them confirm their pending shards again
 		s.ungrow(s.Disks[i].ID)
 	}
@@ -157,6 +154,18 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 func (r *reunion) erasesNewer(from *branch, v *Volume, disks raid.DiskSet) bool {
 	exclusive := from.own.Minus(r.kept.own.And(r.other.own))
 	return slices.ContainsFunc(disks.And(exclusive), func(d raid.DiskID) bool { return from.ahead(v, d) })
+}
+
+// foreignMembers returns a volume's members of group snapshots that only the other history has. The
+// kept history may have used their numbers too, and would take them for deleted.
+func (r *reunion) foreignMembers(vol raid.VolumeID) (out []DetachedMember) {
+	own := &r.kept.state.Groups
+	for _, x := range r.other.state.Groups.Sets {
+		if x.Member(vol) != nil && !own.Keeps(vol, x.ID.SnapshotID(vol)) && !own.Forgotten(x.ID) {
+			out = append(out, DetachedMember{x.ID, vol})
+		}
+	}
+	return out
 }
 
 // largestSize returns the size of a volume in the history in which it has grown further.

@@ -171,15 +171,24 @@ func TestWhichHistoryAVolumeContinuesWith(t *testing.T) {
 }
 
 func TestAnAdoptedVolumeKeepsTheMembersOfUnknownGroupSnapshots(t *testing.T) {
+	take := func(b *branch, nonce byte) SetID {
+		id := b.state.Groups.nextSetID(Nonce{nonce}, 0)
+		b.state.Groups.putSet(&Set{ID: id, Members: []SetMember{{Vol: 1}}})
+		return id
+	}
 	for _, adopts := range []bool{false, true} {
 		r := newReunion(t)
-		r.kept.state.Groups.nextSetID(Nonce{1}, 0)
-		theirs := r.other.state.Groups.nextSetID(Nonce{2}, 0)
+		take(r.kept, 1)
+		shared, own, theirs := take(r.other, 1), take(r.kept, 2), take(r.other, 3)
 		if adopts {
 			r.kept.own, r.other.own = raid.DiskSet{1}, raid.DiskSet{2, 3}
 		}
-		if s, outcomes := r.decide(); s.Groups.Forgotten(theirs) != adopts || outcomes[0].Adopted != adopts {
-			t.Errorf("adopts: %t, skipped sets: %v", adopts, s.Groups.Skipped)
+		s, outcomes := r.decide()
+		if s.Groups.Orphaned(1, theirs) != adopts || outcomes[0].Adopted != adopts {
+			t.Errorf("adopts: %t, detached: %v", adopts, s.Groups.Detached)
+		}
+		if s.Groups.Orphaned(1, shared) || s.Groups.Orphaned(1, own) {
+			t.Errorf("the members of a known set would outlast its deletion: %v", s.Groups.Detached)
 		}
 	}
 }

@@ -12,7 +12,10 @@ import (
 	"clade/raid"
 )
 
-const keepAdvice = "on a machine whose data you want to keep, run: clade recover --keep-history"
+const (
+	keepAdvice  = "on a machine whose data you want to keep, run: clade recover --keep-history"
+	nothingLost = "nothing is lost"
+)
 
 // chooseHistory returns the state to recover from if the cluster has two histories.
 func chooseHistory(sources []membership.Source, f *membership.Recovery, d *membership.Divergence, keep bool) (
@@ -128,5 +131,5 @@ func outcomeText(x membership.Outcome) string {
 	case membership.LossData:
 		return "too few disks have this history's data, so the volume is lost"
 	}
-	return "nothing is lost"
+	return nothingLost
 }

@@ -8,7 +8,7 @@ import (
 	"clade/raid"
 )
 
-// Volume db gets the other history's data, and is then too large for disk 1 beside volume log.
+// Volume db gets the other history's data, and is then too large for disk 1 beside its clone log.
 func TestThePreviewNamesWhatTwoHistoriesDoNotShare(t *testing.T) {
 	t.Parallel()
 	s := &membership.State{Disks: []membership.Disk{{ID: 1, CapacityMiB: 13}, {ID: 2, CapacityMiB: 16}}}
@@ -19,6 +19,8 @@ func TestThePreviewNamesWhatTwoHistoriesDoNotShare(t *testing.T) {
 		s.Volumes = append(s.Volumes, &membership.Volume{Name: name, Data: data})
 		p.Volumes = append(p.Volumes, Volume{ID: data.ID, Name: name})
 	}
+	s.Volumes[1].Origin = &membership.Origin{Parent: 1}
+	p.Volumes[0].Address = "e7.1"
 	s.Groups.All = []*membership.Group{
 		{Name: "app", Volumes: []raid.VolumeID{1, 2}},
 		{Name: "single", Volumes: []raid.VolumeID{1}},
@@ -28,11 +30,13 @@ func TestThePreviewNamesWhatTwoHistoriesDoNotShare(t *testing.T) {
 		{Volume: s.Volumes[1]},
 	}
 	p.addOutcomes(&membership.Divergence{})
+	p.inheritLosses()
 
-	text := strings.Join(append(p.Notes, p.Keeps, p.Volumes[0].Says), "\n")
+	text := strings.Join(append(p.Notes, p.Keeps, p.Volumes[0].Says, p.Volumes[1].Says), "\n")
 	for phrase, want := range map[string]bool{
 		"restored": true, "gets the OTHER history's": true, "from 16 MiB to 8.0 MiB": true,
 		"group app": true, "group single": false, "disk 1 lacks 3.0 MiB": true, "disk 2": false,
+		"keeps its own blocks; it is a clone": true, "nothing is lost": false,
 	} {
 		if strings.Contains(text, phrase) != want {
 			t.Errorf("want %q: %t, in:\n%s", phrase, want, text)

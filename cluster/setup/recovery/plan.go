@@ -202,7 +202,9 @@ func (p *Plan) inheritLosses() {
 			isClone := slices.ContainsFunc(clones, func(c *membership.Volume) bool { return c.ID() == v.ID })
 			if isClone && v.Parent == "" {
 				v.Parent = damaged.Address
-				if v.Loss == membership.LossNone {
+				if erased, ok := strings.CutPrefix(v.Says, nothingLost); ok {
+					v.Says = "keeps its own blocks" + erased
+				} else if v.Loss == membership.LossNone {
 					v.Says = v.disksFound()
 				}
 				v.Says = fmt.Sprintf("%s; it is a clone, and the blocks that it inherits from %s may be lost",
