@@ -312,6 +312,9 @@ func (r *recovery) settle(there []*host, id membership.UUID, s *membership.State
 			}
 			if row := s.DiskUUID(d.uuid); row != nil {
 				d.id, d.gen, d.cluster = row.NumberAfterRecovery(d.id), row.AttachGen, id
+				if !row.KnownAs(d.id) && w.called[d.id] == d { // the number belongs to its predecessor again
+					delete(w.called, d.id)
+				}
 				if err := store.SetIdentity(d.dev, d.identity()); err != nil {
 					w.fail("disk %d: %v", d.number, err)
 				}
