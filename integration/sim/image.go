@@ -88,17 +88,23 @@ func (d *hostDisk) staleVolumes() map[raid.VolumeID]raid.Seq {
 	return stale
 }
 
-// servableStaleImages returns the commit points of the restored disks that were stale in their
-// images, if a surviving log counts them as in sync again, and they suffice to serve the volume.
-func (r *restorer) servableStaleImages(vol raid.VolumeID) (staleAt []raid.Seq) {
-	var disks raid.DiskSet
+// staleImages returns those of the given disks that were stale in their images, and the commit
+// points at which a volume had continued without them.
+func (r *restorer) staleImages(vol raid.VolumeID, among func(raid.DiskID) bool) (disks raid.DiskSet, at []raid.Seq) {
 	for _, image := range r.images {
 		for _, d := range image.disks {
-			if seq, stale := d.staleAt[vol]; stale {
-				disks, staleAt = disks.With(d.identity.Disk), append(staleAt, seq)
+			if seq, stale := d.staleAt[vol]; stale && among(d.identity.Disk) {
+				disks, at = disks.With(d.identity.Disk), append(at, seq)
 			}
 		}
 	}
+	return disks, at
+}
+
+// servableStaleImages returns the commit points of the restored disks that were stale in their
+// images, if a surviving log counts them as in sync again, and they suffice to serve the volume.
+func (r *restorer) servableStaleImages(vol raid.VolumeID) []raid.Seq {
+	disks, staleAt := r.staleImages(vol, func(raid.DiskID) bool { return true })
 	logSurvives := slices.ContainsFunc(r.w.hosts, func(h *host) bool { return !r.losesLog(h) })
 	for _, v := range r.w.checks.latest {
 		if v.ID() == vol && logSurvives && v.Data.EveryExtentKeeps(disks.And(v.Data.InSync())) {

@@ -173,6 +173,7 @@ func (r *restorer) forceVolumes(p *process) (possible bool) {
 		case !back.Forked():
 			r.decide("old data accepted")
 			l.discardOriginal()
+			_, l.fork.staleAt = r.staleImages(l.vol, c.Rewind.Has)
 			l.fork.recentNs = 0 // a floor has revealed the images, and the operator uses them nevertheless
 		case len(c.Rewind) == 0 || r.rnd.chance(0.4):
 			r.decide("restored side kept")
