@@ -159,10 +159,24 @@ func (r *reunion) erasesNewer(from *branch, v *Volume, disks raid.DiskSet) bool 
 // foreignMembers returns a volume's members of group snapshots that only the other history has. The
 // kept history may have used their numbers too, and would take them for deleted.
 func (r *reunion) foreignMembers(vol raid.VolumeID) (out []DetachedMember) {
-	own := &r.kept.state.Groups
-	for _, x := range r.other.state.Groups.Sets {
-		if x.Member(vol) != nil && !own.Keeps(vol, x.ID.SnapshotID(vol)) && !own.Forgotten(x.ID) {
-			out = append(out, DetachedMember{x.ID, vol})
+	own, theirs := &r.kept.state.Groups, &r.other.state.Groups
+	var ids []SetID
+	for _, x := range slices.Concat(theirs.Sets, theirs.Taking) {
+		if x.Member(vol) != nil {
+			ids = append(ids, x.ID)
+		}
+	}
+	for _, x := range theirs.Detached {
+		if x.Vol == vol {
+			ids = append(ids, x.Undo)
+		}
+	}
+	if g := theirs.Of(vol); g != nil && g.Rollback != nil {
+		ids = append(ids, g.Rollback.Undo.ID)
+	}
+	for _, id := range ids {
+		if !own.Keeps(vol, id.SnapshotID(vol)) && !own.Orphaned(vol, id) {
+			out = append(out, DetachedMember{id, vol})
 		}
 	}
 	return out

@@ -193,6 +193,21 @@ func TestAnAdoptedVolumeKeepsTheMembersOfUnknownGroupSnapshots(t *testing.T) {
 	}
 }
 
+func TestUnfinishedGroupSnapshotsOfTheOtherHistoryAreKeptToo(t *testing.T) {
+	r := newReunion(t)
+	r.kept.state.Groups.LastSet = 9
+	theirs := &r.other.state.Groups
+	next := func() SetID { return theirs.nextSetID(Nonce{1}, 0) }
+	taking, detached, undo := next(), next(), next()
+	theirs.Taking = []*Set{{ID: taking, Members: []SetMember{{Vol: 1}}}, {ID: next(), Members: []SetMember{{Vol: 2}}}}
+	theirs.Detached = []DetachedMember{{detached, 1}, {next(), 2}}
+	theirs.put(&Group{ID: 1, Volumes: []raid.VolumeID{1}, Rollback: &Restoration{Undo: &Set{ID: undo}}})
+	want := []DetachedMember{{taking, 1}, {detached, 1}, {undo, 1}}
+	if got := r.foreignMembers(1); !slices.Equal(got, want) {
+		t.Errorf("%v, want %v", got, want)
+	}
+}
+
 func TestAnOutcomeNamesADiscardedGrowth(t *testing.T) {
 	for _, c := range []struct {
 		own, theirs, after, grown uint64
