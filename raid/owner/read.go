@@ -34,8 +34,9 @@ func (o *Owner) readReply(x *disk, r *raid.DiskReply) {
 	x.latency.add(o.now, o.now-out.sentNs)
 	o.reads.answered(out, r)
 	if out.run != nil {
+		changed := r.R // a run that has ended releases the reply, whose memory is then used again
 		o.reads.runs.answered(out.run, r, o.commit)
-		o.reads.sourceAnswered(out.run, r.R, o.cfg.Lend)
+		o.reads.sourceAnswered(out.run, changed, o.cfg.Lend)
 	} else if r.Done != nil {
 		r.Done()
 	}
