@@ -192,7 +192,7 @@ func (d *hostDisk) mayBeHalfFilled(x store.Damage) bool {
 		volumes = s.Volumes
 	}
 	i := slices.IndexFunc(volumes, func(v *membership.Volume) bool { return v.ID() == x.Volume })
-	if i < 0 || x.Place != "block" && x.Place != "page" {
+	if i < 0 || (x.Place != "block" && x.Place != "page") {
 		return false
 	}
 	return !volumes[i].Data.InSync().Has(d.id)
