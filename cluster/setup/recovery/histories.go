@@ -12,10 +12,7 @@ import (
 	"clade/raid"
 )
 
-const (
-	keepAdvice  = "on a machine whose data you want to keep, run: clade recover --keep-history"
-	nothingLost = "nothing is lost"
-)
+const keepAdvice = "on a machine whose data you want to keep, run: clade recover --keep-history"
 
 // chooseHistory returns the state to recover from if the cluster has two histories.
 func chooseHistory(sources []membership.Source, f *membership.Recovery, d *membership.Divergence, keep bool) (
@@ -74,15 +71,16 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 			v.Loss, v.Says = x.Loss, outcomeText(x)
 		}
 		if x.GrownBytes > 0 && v.Loss != membership.LossData {
-			v.Says += fmt.Sprintf("; its size returns from %s to %s",
+			v.effects += fmt.Sprintf("; its size returns from %s to %s",
 				humanize.IBytes(x.GrownBytes), humanize.IBytes(x.SizeBytes))
 		}
 		if len(x.Erased) > 0 {
-			v.Says += fmt.Sprintf("; its shards on %s will be erased", x.Erased.Text())
+			v.effects += fmt.Sprintf("; its shards on %s will be erased", x.Erased.Text())
 		}
 		if len(x.Erased) > 0 && v.Loss != membership.LossData {
-			v.Says += " and rebuilt"
+			v.effects += " and rebuilt"
 		}
+		v.Says += v.effects
 	}
 }
 
@@ -131,5 +129,5 @@ func outcomeText(x membership.Outcome) string {
 	case membership.LossData:
 		return "too few disks have this history's data, so the volume is lost"
 	}
-	return nothingLost
+	return "nothing is lost"
 }

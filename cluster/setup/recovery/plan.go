@@ -66,6 +66,8 @@ type Volume struct {
 	// Parent is the address of the volume that this clone depends on, if that one or one of its
 	// ancestors loses data. The clone may then lose the blocks that it has inherited.
 	Parent string `json:"damaged_parent,omitempty"`
+
+	effects string // the end of Says: what keeping one of two histories does to its size and disks
 }
 
 // Title names the volume for people.
@@ -202,8 +204,8 @@ func (p *Plan) inheritLosses() {
 			isClone := slices.ContainsFunc(clones, func(c *membership.Volume) bool { return c.ID() == v.ID })
 			if isClone && v.Parent == "" {
 				v.Parent = damaged.Address
-				if erased, ok := strings.CutPrefix(v.Says, nothingLost); ok {
-					v.Says = "keeps its own blocks" + erased
+				if v.Loss == membership.LossNone && p.Histories != "" {
+					v.Says = "keeps its own blocks" + v.effects
 				} else if v.Loss == membership.LossNone {
 					v.Says = v.disksFound()
 				}
