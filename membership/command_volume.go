@@ -138,7 +138,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	switch c.Kind {
 	case raid.CmdRelease:
 		if c.Floor != (raid.Floor{}) {
-			s.raiseFloors(h.By, VolumeFloor{Vol: c.Vol, Floor: c.Floor})
+			s.raiseFloors(h.By, 0, VolumeFloor{Vol: c.Vol, Floor: c.Floor})
 		}
 		s.passOn(&w)
 	case raid.CmdActivate: // the other disks suffice

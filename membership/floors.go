@@ -46,6 +46,8 @@ const FloorsPerCommand = 128
 // RaiseFloors records the floors of volumes that the proposer serves. Outdated ones are ignored.
 type RaiseFloors struct {
 	Floors []VolumeFloor `json:"floors"`
+	// Takeover, if set, is the epoch whose owner has found these floors of the last active epoch.
+	Takeover raid.Epoch `json:"takeover,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -57,16 +59,21 @@ func (c *RaiseFloors) apply(s *State, h Header) Result {
 	if !s.Has(c.needs()) {
 		return void("floors: %w", ErrNotRelease)
 	}
-	s.raiseFloors(h.By, c.Floors...)
+	s.raiseFloors(h.By, c.Takeover, c.Floors...)
 	return Result{}
 }
 
-// raiseFloors ignores floors of earlier epochs: a new owner reads the floor only once.
-func (s *State) raiseFloors(owner raid.NodeID, raised ...VolumeFloor) {
+// raiseFloors ignores floors from earlier owners: a new owner reads the floor only once.
+func (s *State) raiseFloors(owner raid.NodeID, takeover raid.Epoch, raised ...VolumeFloor) {
 	floors := slices.Clone(s.Recoveries.Floors)
 	for _, f := range raised {
 		v := s.Volume(f.Vol)
-		if v == nil || v.Data.Owner != owner || v.Data.Epoch != f.Epoch || !v.Data.Active {
+		if v == nil || v.Data.Owner != owner {
+			continue
+		}
+		serving := v.Data.Active && v.Data.Epoch == f.Epoch
+		fencing := v.Data.Epoch == takeover && v.Data.LastActive == f.Epoch
+		if !serving && !fencing {
 			continue
 		}
 		switch i, ok := floors.index(f.Vol); {

@@ -53,6 +53,20 @@ func TestOnlyThePresentOwnerRaisesAFloor(t *testing.T) {
 	}
 }
 
+func TestOnlyThePresentTakeoverRaisesAFloorOfTheLastEpoch(t *testing.T) {
+	m := servedAt(t, int(CapCommitFloors))
+	v := m.s.Volume(1).Data
+	v.Active, v.Epoch = false, 3
+	for i, c := range []struct{ floor, takeover raid.Epoch }{{1, 3}, {1, 0}, {1, 2}, {2, 3}} {
+		raise := floorOf(1, c.floor, uint64(5+i))
+		raise.Takeover = c.takeover
+		m.must(1, raise)
+	}
+	if got := m.s.Floor(1); got.Epoch != 1 || got.Steps != 5 {
+		t.Errorf("the floor is %+v", got)
+	}
+}
+
 func TestTheLargestFloorsFitACommand(t *testing.T) {
 	const most = math.MaxInt64
 	largest := []VolumeFloor{{Vol: most, Floor: raid.Floor{Epoch: most, Steps: most, Seq: most, AtMs: most}}}

@@ -55,6 +55,15 @@ func (l volumes) raisedFloors(s *membership.State, wallMs int64) (out []membersh
 	return out
 }
 
+// proposeRevealedFloor does not wait for a period, because the volume has stopped already.
+func proposeRevealedFloor(out *outlet, v *volume) {
+	floor, s := v.Owner.RevealedFloor(), out.group.State()
+	if floor.Steps > 0 && s.Has(membership.CapCommitFloors) && floor.After(s.Floor(v.ID)) {
+		revealed := []membership.VolumeFloor{{Vol: v.ID, Floor: floor}}
+		out.proposeRepeated(&membership.RaiseFloors{Floors: revealed, Takeover: v.Epoch})
+	}
+}
+
 func (k *floorKeeper) noteFork(vol raid.VolumeID, fork raid.Fork) {
 	if k.forks == nil {
 		k.forks = map[raid.VolumeID]raid.Fork{}

@@ -300,6 +300,7 @@ func (n *Node) ownerTurn(v *volume) {
 	if fork, ok := v.Owner.UnrecordedFork(); ok {
 		n.floors.noteFork(v.ID, fork)
 	}
+	proposeRevealedFloor(&n.ready, v)
 	for _, e := range fx.Events {
 		n.ownerEvent(v, e)
 	}

@@ -76,6 +76,13 @@ func TestImagesOfDifferentTimesAreNotMixed(t *testing.T) {
 	total.expect(t, "volume needs its backup")
 }
 
+// The current disk reveals two images. After a power failure, the restored machines start first.
+func TestRevealedImagesAreRemembered(t *testing.T) {
+	var total totals
+	total.run(t, 10000330050652, options{features: featRestore | featMove, only: true})
+	total.expect(t, "old data accepted")
+}
+
 // The images are taken under load, so they end with a write that may be uncommitted.
 func TestImagesOfMostDisksAreAccepted(t *testing.T) {
 	expectRestores(t, []uint64{1}, 2, 1, func(hosts []*host) restorePlan {

@@ -21,6 +21,29 @@ func (o *Owner) Floor() raid.Floor {
 	return o.lists.floor
 }
 
+// RevealedFloor returns a point of the previous epoch that restored disks lack, as another disk has
+// shown to this takeover, or the zero value. The next takeover may not reach that disk.
+func (o *Owner) RevealedFloor() (floor raid.Floor) {
+	aboveFloor := func(r diskReport) bool { return o.fence.behind.Has(r.disk) && !r.restored }
+	if o.v.Active || o.v.Unsure || !slices.ContainsFunc(o.fence.reports, aboveFloor) || rule.Off("FLOOR_REVEALED") {
+		return floor
+	}
+	insync := o.v.InSync()
+	for _, r := range o.fence.reports {
+		if r.gone || r.rep.Damaged || !insync.Has(r.disk) {
+			continue
+		}
+		list := r.rep.InSyncList
+		if list == nil || list.Epoch != o.v.LastActive || !insync.SubsetOf(list.In) {
+			continue
+		}
+		if list.Steps() > floor.Steps+1 { // all of W had stored the previous step
+			floor = raid.Floor{Epoch: list.Epoch, Steps: list.Steps() - 1, Seq: r.rep.Commit}
+		}
+	}
+	return floor
+}
+
 // RecordFinalFloor makes a Release record a floor that covers every answered write. A handoff needs
 // none, because the next epoch follows immediately. wallMs is the Unix time.
 func (o *Owner) RecordFinalFloor(wallMs int64) { o.release.finalFloorMs = max(wallMs, 1) }

@@ -15,6 +15,7 @@ func init() {
 	stories = append(stories, []story{
 		{"FLOOR", aRestoredMirrorWaitsForTheCurrentDisk},
 		{"FLOOR_STORED", aFloorIsNeverAheadOfADisk},
+		{"FLOOR_REVEALED", revealedImagesAreNotServedLater},
 		{"FLOOR_FINAL", switchingOffRecordsTheLastWrite},
 		{"KNOWN_END", aStaleDiskDatesTheLastInSyncDisk},
 		{"SECOND_STEP", anImageThatLacksOneWriteIsNoticed},
@@ -64,6 +65,28 @@ func aRestoredMirrorWaitsForTheCurrentDisk(t testing.TB) {
 	for _, earlierEpoch := range []bool{false, true} {
 		tr, _ := restoredMirror(t, earlierEpoch)
 		tr.heal()
+	}
+}
+
+// Disk A reveals that B and C were restored. The next takeover does not reach A.
+func revealedImagesAreNotServedLater(t testing.TB) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	imageB, imageC := tr.disk(diskB).Copy(), tr.disk(diskC).Copy()
+	tr.writesFor(w, 2, 100)
+	if floor := w.o.RevealedFloor(); floor != (Floor{}) {
+		t.Fatalf("an active owner reveals %+v", floor)
+	}
+	w.kill()
+	tr.disks[diskB-1], tr.disks[diskC-1] = imageB, imageC
+	w = tr.takeover()
+	tr.until("the images are noticed", func() bool { return len(w.o.Behind()) == 2 })
+	tr.floor = w.o.RevealedFloor()
+	w.kill()
+	tr.lose(diskA)
+	w = tr.takeover()
+	tr.pass(10 * second)
+	if w.count(EventActive) > 0 || w.count(EventBehind) == 0 {
+		t.Fatalf("the images are served: %+v", w.events)
 	}
 }
 
