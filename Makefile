@@ -165,6 +165,8 @@ image: build ## Packaging: the CSI driver's image, bin/clade-csi.tar (root, debo
 manifest: ## Packaging: generate the Kubernetes manifest from the chart (helm)
 	m=$$(cmd/clade/package/csi-manifest.sh) && echo "$$m" > cmd/clade/package/csi/kubernetes.yaml
 
+# The linter's cache holds absolute paths. Shared between checkouts, it reports the findings of another one.
+lint: export GOLANGCI_LINT_CACHE = $(CURDIR)/bin/lint-cache
 lint: ## Everyday: golangci-lint, and the web UI's types and format
 	$(GOLANGCI) run --allow-parallel-runners ./...
 	GO="$(GO)" integration/page/lint.sh
