@@ -24,6 +24,7 @@ type fencing struct {
 	why        string       // why the reports allow no choice yet
 	behind     raid.DiskSet // disks that lack what others know was committed, if these are too many
 	floor      raid.Floor
+	revealed   raid.Floor // floor, if the reports have raised it
 	// While only an operator or a returning disk can help, the reports are renewed at this time.
 	recheckNs int64
 
@@ -544,6 +545,9 @@ func (o *Owner) fencingStep() {
 	wasBehind := o.fence.behind
 	c, releaseWhy := o.fence.decide(o.v, o.now, o.fenceWaitNs(), nodeDead)
 	o.suspendedFor = o.fence.why
+	if o.lists.watermarks {
+		o.fence.revealFloor(o.v)
+	}
 	if len(o.fence.behind.Minus(wasBehind)) > 0 {
 		o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
 			Text: "acknowledged writes are missing on " + o.fence.behind.Text() + ", as after a restore from an image"})

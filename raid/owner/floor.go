@@ -23,26 +23,38 @@ func (o *Owner) Floor() raid.Floor {
 
 // RevealedFloor returns a point of the previous epoch that restored disks lack, as another disk has
 // shown to this takeover, or the zero value. The next takeover may not reach that disk.
-func (o *Owner) RevealedFloor() (floor raid.Floor) {
-	aboveFloor := func(r diskReport) bool { return o.fence.behind.Has(r.disk) && !r.restored }
-	if o.v.Active || o.v.Unsure || !slices.ContainsFunc(o.fence.reports, aboveFloor) || rule.Off("FLOOR_REVEALED") {
-		return floor
+func (o *Owner) RevealedFloor() raid.Floor {
+	if o.v.Active || o.v.Unsure {
+		return raid.Floor{}
 	}
-	insync := o.v.InSync()
-	for _, r := range o.fence.reports {
+	return o.fence.revealed
+}
+
+// revealFloor raises the floor if the reports show restored disks that are above it. The evidence
+// then outlasts the report that gave it.
+func (f *fencing) revealFloor(v *raid.Volume) {
+	aboveFloor := func(r diskReport) bool { return f.behind.Has(r.disk) && !r.restored }
+	if v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) || rule.Off("FLOOR_REVEALED") {
+		return
+	}
+	insync := v.InSync()
+	for _, r := range f.reports {
 		if r.gone || r.rep.Damaged || !insync.Has(r.disk) {
 			continue
 		}
 		list := r.rep.InSyncList
-		if list == nil || list.Epoch != o.v.LastActive || !insync.SubsetOf(list.In) {
+		if list == nil || list.Epoch != v.LastActive || !insync.SubsetOf(list.In) {
 			continue
 		}
-		if list.Steps() > floor.Steps+1 { // all of W had stored the previous step
-			floor = raid.Floor{Epoch: list.Epoch, Steps: list.Steps() - 1, Seq: r.rep.Commit}
+		floor := raid.Floor{Epoch: list.Epoch, Steps: stepsStoredByAll(list), Seq: r.rep.Commit}
+		if floor.Steps > 0 && floor.After(f.floor) {
+			f.floor, f.revealed = floor, floor
 		}
 	}
-	return floor
 }
+
+// stepsStoredByAll returns the step that all disks of a list had stored before the list was made.
+func stepsStoredByAll(list *raid.InSyncList) uint64 { return max(list.Steps(), 1) - 1 }
 
 // RecordFinalFloor makes a Release record a floor that covers every answered write. A handoff needs
 // none, because the next epoch follows immediately. wallMs is the Unix time.

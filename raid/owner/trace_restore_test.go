@@ -16,6 +16,7 @@ func init() {
 		{"FLOOR", aRestoredMirrorWaitsForTheCurrentDisk},
 		{"FLOOR_STORED", aFloorIsNeverAheadOfADisk},
 		{"FLOOR_REVEALED", revealedImagesAreNotServedLater},
+		{"FLOOR_REVEALED", aTakeoverRemembersWhatADiskRevealed},
 		{"FLOOR_FINAL", switchingOffRecordsTheLastWrite},
 		{"KNOWN_END", aStaleDiskDatesTheLastInSyncDisk},
 		{"SECOND_STEP", anImageThatLacksOneWriteIsNoticed},
@@ -87,6 +88,22 @@ func revealedImagesAreNotServedLater(t testing.TB) {
 	tr.pass(10 * second)
 	if w.count(EventActive) > 0 || w.count(EventBehind) == 0 {
 		t.Fatalf("the images are served: %+v", w.events)
+	}
+}
+
+// Disk A reveals that B and C were restored, and is then restored too, under the same owner.
+func aTakeoverRemembersWhatADiskRevealed(t testing.TB) {
+	tr, w := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
+	imageA, imageB, imageC := tr.disk(diskA).Copy(), tr.disk(diskB).Copy(), tr.disk(diskC).Copy()
+	tr.writesFor(w, 2, 100)
+	w.kill()
+	tr.disks[diskB-1], tr.disks[diskC-1] = imageB, imageC
+	w = tr.takeover()
+	tr.until("the images are noticed", func() bool { return len(w.o.Behind()) == 2 })
+	tr.disks[diskA-1] = imageA
+	tr.pass(10 * second)
+	if w.o.State() != OwnerFencing || !slices.Equal(w.o.Behind(), DiskSet{diskA, diskB, diskC}) {
+		t.Fatalf("behind: %v, status: %+v, events: %+v", w.o.Behind(), w.o.Status(), w.events)
 	}
 }
 

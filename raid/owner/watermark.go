@@ -29,8 +29,8 @@ func (f *fencing) watermarks(v *raid.Volume, c *raid.VolumeCommand) map[raid.Dis
 	out := map[raid.DiskID]raid.Watermark{}
 	for _, d := range absent {
 		var w raid.Watermark
-		if list != nil && list.In.Has(d) && list.Steps() > 1 {
-			w = raid.Watermark{Epoch: list.Epoch, Steps: list.Steps() - 1}
+		if list != nil && list.In.Has(d) && stepsStoredByAll(list) > 0 {
+			w = raid.Watermark{Epoch: list.Epoch, Steps: stepsStoredByAll(list)}
 		}
 		for _, id := range committed {
 			if !v.Unsure && id.Parts.Has(d) && v.HadDiskIn(d, id.Epoch) {
