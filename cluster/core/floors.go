@@ -57,8 +57,7 @@ func (l volumes) raisedFloors(s *membership.State, wallMs int64) (out []membersh
 
 // proposeRevealedFloor does not wait for a period, because the volume has stopped already.
 func proposeRevealedFloor(out *outlet, v *volume) {
-	floor, s := v.Owner.RevealedFloor(), out.group.State()
-	if floor.Steps > 0 && s.Has(membership.CapCommitFloors) && floor.After(s.Floor(v.ID)) {
+	if floor := v.Owner.RevealedFloor(); floor.Steps > 0 && floor.After(out.group.State().Floor(v.ID)) {
 		revealed := []membership.VolumeFloor{{Vol: v.ID, Floor: floor}}
 		out.proposeRepeated(&membership.RaiseFloors{Floors: revealed, Takeover: v.Epoch})
 	}

@@ -160,6 +160,9 @@ func (n *Node) checkOwners(vols volumes) {
 			if s.Has(membership.CapLostRows) {
 				v.Owner.RecordLostRows(v.Conf.Pool != nil)
 			}
+			if s.Has(membership.CapCommitFloors) {
+				v.Owner.RevealFloors()
+			}
 		}
 	}
 }

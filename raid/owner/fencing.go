@@ -23,8 +23,9 @@ type fencing struct {
 	since      uint64       // ignore answers to requests up to this id
 	why        string       // why the reports allow no choice yet
 	behind     raid.DiskSet // disks that lack what others know was committed, if these are too many
-	floor      raid.Floor
-	revealed   raid.Floor // floor, if the reports have raised it
+	floor      raid.Floor   // from Raft; only this one may replace a disk's own check of its fence
+	revealed   raid.Floor   // a later floor that the reports have shown
+	reveals    bool         // see RevealFloors
 	// While only an operator or a returning disk can help, the reports are renewed at this time.
 	recheckNs int64
 
@@ -545,9 +546,7 @@ func (o *Owner) fencingStep() {
 	wasBehind := o.fence.behind
 	c, releaseWhy := o.fence.decide(o.v, o.now, o.fenceWaitNs(), nodeDead)
 	o.suspendedFor = o.fence.why
-	if o.lists.watermarks {
-		o.fence.revealFloor(o.v)
-	}
+	o.fence.revealFloor(o.v)
 	if len(o.fence.behind.Minus(wasBehind)) > 0 {
 		o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
 			Text: "acknowledged writes are missing on " + o.fence.behind.Text() + ", as after a restore from an image"})

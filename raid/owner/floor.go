@@ -13,6 +13,9 @@ const finalFloorWaitNs = 5 * second
 // SetFloor gives a new owner the floor that Raft has recorded for the volume.
 func (o *Owner) SetFloor(f raid.Floor) { o.fence.floor = f }
 
+// RevealFloors lets a takeover raise the floor. Call it only if Raft can record the result.
+func (o *Owner) RevealFloors() { o.fence.reveals = true }
+
 // Floor returns a point of this epoch that all in-sync disks have reached, or the zero value.
 func (o *Owner) Floor() raid.Floor {
 	if o.state == raid.OwnerActive {
@@ -34,7 +37,7 @@ func (o *Owner) RevealedFloor() raid.Floor {
 // then outlasts the report that gave it.
 func (f *fencing) revealFloor(v *raid.Volume) {
 	aboveFloor := func(r diskReport) bool { return f.behind.Has(r.disk) && !r.restored }
-	if v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) || rule.Off("FLOOR_REVEALED") {
+	if !f.reveals || v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) || rule.Off("FLOOR_REVEALED") {
 		return
 	}
 	insync := v.InSync()
@@ -47,8 +50,8 @@ func (f *fencing) revealFloor(v *raid.Volume) {
 			continue
 		}
 		floor := raid.Floor{Epoch: list.Epoch, Steps: stepsStoredByAll(list), Seq: r.rep.Commit}
-		if floor.Steps > 0 && floor.After(f.floor) {
-			f.floor, f.revealed = floor, floor
+		if floor.Steps > 0 && floor.After(f.floor) && floor.After(f.revealed) {
+			f.revealed = floor
 		}
 	}
 }
@@ -87,7 +90,7 @@ func (o *Owner) finalFloor() raid.Floor {
 func (f *fencing) markRestored(v *raid.Volume) {
 	for i := range f.reports {
 		r := &f.reports[i]
-		r.restored = !r.gone && f.floor.Above(v, r.disk, r.rep)
+		r.restored = !r.gone && (f.floor.Above(v, r.disk, r.rep) || f.revealed.Above(v, r.disk, r.rep))
 	}
 }
 

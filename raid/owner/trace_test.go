@@ -34,6 +34,7 @@ type trace struct {
 	scrubNs   int64      // Config's, as is:
 	scrub     ScrubStatus
 	floor     Floor
+	noFloors  bool // as below feature level 15
 	distance  func(DiskID) Distance
 	want      map[int]byte // by block: what the last acknowledged write left there
 }
@@ -118,6 +119,9 @@ func (tr *trace) takeover() *tracedOwner {
 		w.o.KeepInSyncLists(tr.now)
 		w.o.DateInSyncLists()
 		w.o.RecordWatermarks()
+	}
+	if tr.rosters && !tr.noFloors {
+		w.o.RevealFloors()
 	}
 	tr.owners = append(tr.owners, w)
 	for _, m := range tr.disks {
