@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/raidtest"
 	"clade/store"
 	"clade/store/disktest"
 )
@@ -107,7 +108,7 @@ func (r *restorer) servableStaleImages(vol raid.VolumeID) []raid.Seq {
 	disks, staleAt := r.staleImages(vol, func(raid.DiskID) bool { return true })
 	logSurvives := slices.ContainsFunc(r.w.hosts, func(h *host) bool { return !r.losesLog(h) })
 	for _, v := range r.w.checks.latest {
-		if v.ID() == vol && logSurvives && v.Data.EveryExtentKeeps(disks.And(v.Data.InSync())) {
+		if v.ID() == vol && logSurvives && raidtest.Readable(v.Data, disks.And(v.Data.InSync())) {
 			return staleAt
 		}
 	}

@@ -7,6 +7,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/raidtest"
 	"clade/store"
 )
 
@@ -74,7 +75,8 @@ func (o *operator) abandonDamagedDisks(s *membership.State) (found bool) {
 				damaged = damaged.With(id)
 			}
 		}
-		if !w.history.exempt.when(damagedBeforeActive, v.Data.Unsure && len(damaged) > 0 && v.Data.MayGoOn(damaged)) {
+		servedAlone := raidtest.Readable(v.Data, damaged) || raidtest.ReadableAfterCutover(v.Data, damaged)
+		if !w.history.exempt.when(damagedBeforeActive, v.Data.Unsure && len(damaged) > 0 && servedAlone) {
 			continue
 		}
 		found = true

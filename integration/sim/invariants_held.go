@@ -5,6 +5,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/raidtest"
 )
 
 // Which disks must hold what: I4, I7 and I12, checked with the batches that owners sent and the records that disks hold.
@@ -51,7 +52,7 @@ func (c *invariants) committedTo(v *membership.Volume, e raid.Epoch, commit raid
 	if x, anew := c.begun[v.ID()]; anew && list == nil { // what the former cluster has left is the history's matter
 		end, known := raid.Seq(0), false
 		for ; x < e && end == 0; x++ { // those that a founding has skipped are void
-			if n, ok := raid.EndOf(v.Data.Hist, x); ok {
+			if n, ok := raidtest.EpochEnd(v.Data.Hist, x); ok {
 				end, known = n, true
 			}
 		}

@@ -7,6 +7,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/report"
 	"clade/membership"
+	"clade/raid/raidtest"
 )
 
 // In the profile crowded, several hosts are the nodes of one machine. They lose power together and share their SAN ports: so they never hear each
@@ -114,7 +115,7 @@ func (w *world) outlives(what string, hosts []*host) {
 		w.fail("2 s after %s has lost its power, %s", what, why)
 	}
 	for _, v := range w.newestState().Volumes {
-		if !v.Data.Suffices(v.Whole().And(w.newestState().Working())) {
+		if !raidtest.Readable(v.Data, v.Whole().And(w.newestState().Working())) {
 			w.fail("without %s the volume of slot %d has too few disks", what, v.Slot)
 		}
 	}

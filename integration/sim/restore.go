@@ -8,6 +8,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/raidtest"
 	"clade/store/raftlog"
 )
 
@@ -231,7 +232,7 @@ func (r *restorer) surveyOriginal() {
 		}
 	}
 	for i, v := range r.w.checks.latest {
-		r.ledgers[i].intact = v.Data.EveryExtentKeeps(v.Data.InSync().Minus(restored))
+		r.ledgers[i].intact = raidtest.Readable(v.Data, v.Data.InSync().Minus(restored))
 	}
 }
 

@@ -38,7 +38,7 @@ func (w *world) settle() {
 			if row := s.Disk(x.id); row != nil {
 				orphaned = row.OrphanedMiB
 			}
-			w.checkRegions(d, x.disk.Status().RegionsUsed, s.UsedMiB(x.id), orphaned)
+			w.checkRegions(d, x.disk.Status().RegionsUsed, placedMiB(s, x.id), orphaned)
 			if x.disk.Status().Moved > 0 {
 				w.count.hit(regionMoved)
 			}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/klauspost/reedsolomon"
+
 	. "clade/raid"
 	. "clade/raid/owner"
 	"clade/raid/raidtest"
@@ -568,7 +570,10 @@ func parityFits(t testing.TB, v *Volume, disks []*raidtest.Disk, commit Seq) {
 	for _, m := range disks {
 		m.ApplyAll(commit)
 	}
-	c := NewCoder(v.Layout)
+	c, err := reedsolomon.New(v.Layout.K, v.Layout.M, reedsolomon.WithMaxGoroutines(1))
+	if err != nil {
+		t.Fatal(err)
+	}
 	g := NewGeometry(v)
 	for ext := range v.Extents {
 	rows:
@@ -586,7 +591,9 @@ func parityFits(t testing.TB, v *Volume, disks []*raidtest.Disk, commit Seq) {
 				}
 				want = append(want, b)
 			}
-			c.Encode(want)
+			if err := c.Encode(want); err != nil {
+				t.Fatal(err)
+			}
 			for role := range want {
 				if !slices.Equal(want[role], shards[role]) {
 					t.Fatalf("extent %d row %d: parity %d does not fit the data", ext, no, role)

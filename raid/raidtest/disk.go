@@ -154,7 +154,7 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 	case r.Epoch > m.start:
 		m.damaged = (m.damaged || m.fence < r.Since || r.Acked > 0 || (m.commit > 0 || m.kept != nil) && raid.Void(r.Hist, m.start)) && !r.Forced
 		m.log = slices.DeleteFunc(m.log, func(rec *raid.Record) bool {
-			end, closed := raid.EndOf(r.Hist, rec.Epoch)
+			end, closed := EpochEnd(r.Hist, rec.Epoch)
 			if rec.Epoch >= m.start && !closed {
 				m.damaged = true
 			}

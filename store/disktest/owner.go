@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"clade/raid"
+	"clade/raid/raidtest"
 )
 
 // takeover fences the disk for the next epoch and, when it has reported, starts it. Outside of sync the disk stays stale.
@@ -70,7 +71,7 @@ func (h *History) takeoverSettled(v *volume) error {
 // endseq without them. They are there if the disk never got the Start that would have dropped them.
 func (v *volume) filter(r *raid.Report) raid.Seq {
 	r.Records = slices.DeleteFunc(r.Records, func(id raid.RecordID) bool {
-		end, closed := raid.EndOf(v.hist, id.Epoch)
+		end, closed := raidtest.EpochEnd(v.hist, id.Epoch)
 		return id.Epoch >= r.Start && closed && id.Seq > end
 	})
 	end := max(r.Applied, r.Base)
