@@ -86,7 +86,8 @@ func (s *site) bootGuest(features guest.Features, namespace, bridge string) (*ho
 	m, err := guest.Boot(s.t.Context(), guest.Spec{Image: image, Dir: s.dir, Name: "g", Space: namespace, MiB: 1024,
 		Nics: []guest.Nic{{Bridge: bridge, MTU: 9000}}, Drive: s.dir + "/programs", Disks: []string{s.dir + "/notes"}})
 	must(s.t, err)
-	h := &host{t: s.t, dir: "/csi", guest: relayed{machine: m}, try: func(script string) (string, error) { return m.Run(within(s.t), "set -e; "+script) }}
+	try := func(script string) (string, error) { return m.Run(within(s.t), script) }
+	h := &host{t: s.t, dir: "/csi", guest: relayed{machine: m}, try: try}
 	s.t.Cleanup(func() {
 		if s.t.Failed() {
 			said, _ := h.try("tail -n 30 /tmp/log /csi/state/*/log || true; dmesg | tail -n 20")

@@ -9,7 +9,7 @@ import (
 	"clade/integration/lab"
 )
 
-const nasHelpers = `set -ex
+const nasHelpers = `set -x
 serve_nfs() { echo tcp 2049 > /proc/fs/nfsd/portlist; echo 2 > /proc/fs/nfsd/threads; }
 mount_nfs() { mount -t nfs4 -o vers=4.2,addr=127.0.0.1,soft,timeo=20,retrans=1 127.0.0.1:/ /mnt/nas; }
 await() { until eval "$1"; do kill -0 $job; sleep 1; done 2> /dev/null; }

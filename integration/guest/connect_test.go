@@ -32,18 +32,18 @@ func TestHostConnectPersistent(t *testing.T) {
 	i.on()
 	defer func() {
 		if t.Failed() && i.m != nil {
-			const evidence = "ps -eo pid,stat,wchan:20,args | tail -n 30; journalctl -n 60 -u 'clade-volume-*'; " +
-				"dmesg | tail -n 30; timeout 20 clade host devices"
+			const evidence = "set +e; ps -eo pid,stat,wchan:20,args | tail -n 30; " +
+				"journalctl -n 60 -u 'clade-volume-*'; dmesg | tail -n 30; timeout 20 clade host devices"
 			out, _ := i.m.Run(within(t, time.Minute), evidence)
 			t.Log(out)
 		}
 	}()
-	i.sh(`set -e
+	i.sh(`
 [ $(clade host connect -i eth0 e7.3 --persistent) = /dev/clade/e7.3 ]; clade host devices | grep 'aoe.*connected'
 [ $(readlink -f /dev/clade/e7.3) = /dev/etherd/e7.3 ]`)
 	s.clade("volume grow e7.3 --size 48MiB")
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.3) = 50331648 ]")
-	i.sh(`set -e
+	i.sh(`
 clade host disconnect e7.3; rmmod aoe; echo 'install aoe /bin/false' > /etc/modprobe.d/no-aoe.conf
 clade host connect -i eth0 e7.1 | grep /dev/nbd; clade host connect -i eth0 e7.2
 [ $(clade host connect -i eth0 e7.2 --persistent) = /dev/clade/e7.2 ]
@@ -80,7 +80,7 @@ if clade host disconnect e7.2; then exit 1; fi`)
 		}
 	}
 	t.Log("the program is replaced, as by an upgrade of the package")
-	i.sh(`set -e
+	i.sh(`
 servers() { systemctl show -p MainPID 'clade-volume-*' | sort; }
 before=$(servers); cd /usr/local/sbin; cp clade clade.new; mv clade.new clade; systemctl daemon-reload
 clade host connect -i eth0 e7.2; clade host connect -i eth0 e7.3; [ "$(servers)" = "$before" ]`)
@@ -115,7 +115,7 @@ clade host connect -i eth0 e7.2; clade host connect -i eth0 e7.3; [ "$(servers)"
 	i.eventually(2*time.Minute, "[ $(blockdev --getsize64 /dev/clade/e7.3) = 67108864 ]")
 	i.sh("echo synced > /mnt/file; sync /mnt/file; systemctl kill -s KILL clade-volume-e7.3")
 	i.eventually(2*time.Minute, "clade host devices | grep 'e7.3.*failed'")
-	i.sh(`set -e
+	i.sh(`
 umount /mnt; clade host connect -i eth0 e7.3; mount /mnt; grep -x synced /mnt/file
 umount /mnt; clade host disconnect e7.3; [ -z "$(losetup)" ]`)
 
@@ -123,7 +123,7 @@ umount /mnt; clade host disconnect e7.3; [ -z "$(losetup)" ]`)
 	s.clade("host add other --mac 02:00:00:00:02:01")
 	s.clade("volume attach e7.2 other --force")
 	i.eventually(2*time.Minute, "clade host devices | grep 'e7.2.*failed'")
-	i.sh(`set -e
+	i.sh(`
 if dd if=/dev/zero of=/srv/late bs=4k count=1 conv=fsync; then exit 1; fi
 umount /srv; clade host disconnect e7.2; clade host devices | grep 'No volume'
 [ -z "$(ls -d /dev/clade/e7.2 /etc/systemd/system/clade-volume-* /sys/block/nbd*/pid 2> /dev/null)" ]`)

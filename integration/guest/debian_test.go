@@ -140,14 +140,14 @@ func TestDebianHost(t *testing.T) {
 // setUp sets the host up, and puts volumes into its fstab.
 func (i *installed) setUp() {
 	i.t.Helper()
-	i.sh("systemd-analyze; systemd-analyze blame | head -20")
+	i.sh("systemd-analyze || true; systemd-analyze blame | head -20") // fails until the boot has finished
 	i.sh("clade host setup")
 	if out := i.sh("clade host setup"); strings.Contains(out, "wrote") || strings.Contains(out, "changed") || strings.Contains(out, "failed") {
 		i.t.Error("a second setup changes something")
 	}
 	i.eventually(time.Minute, "ls /dev/etherd/e7.4")
 	i.sh("clade host check")
-	i.sh(`set -e
+	i.sh(`
 mkfs.ext4 -q /dev/etherd/e7.1; pvcreate /dev/etherd/e7.2; vgcreate vg /dev/etherd/e7.2; lvcreate -y -L 100M -n lv vg; mkfs.ext4 -q /dev/vg/lv
 udevadm settle; mkdir -p /by-uuid /by-lvm; ls -l /dev/disk/by-id /dev/disk/by-uuid
 options=_netdev,nofail,x-systemd.device-timeout=infinity

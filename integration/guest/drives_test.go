@@ -30,7 +30,7 @@ func TestDrivesAreIdentified(t *testing.T) {
 		Nics: []Nic{{s.lab.SANBridge(0), 9000}}, MiB: 1024, QEMU: qemu})
 	must(t, err)
 	t.Cleanup(func() { must(t, m.Close()) })
-	out, err := m.Run(within(t, 5*time.Minute), `set -e
+	out, err := m.Run(within(t, 5*time.Minute), `
 		ip link set lo up; ip link set eth0 up mtu 9000; cp /dev/vda /bin/clade; chmod +x /bin/clade
 		until [ -b /dev/sda ] && [ -b /dev/nvme0n1 ] && [ -b /dev/nvme1n1 ]; do sleep 1; done
 		nvme=$(grep -l NVME-1 /sys/block/nvme*/device/serial | cut -d/ -f4); export CLADE_DIR=/node

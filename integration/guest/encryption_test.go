@@ -26,7 +26,7 @@ func TestTheManualEncrypts(t *testing.T) {
 	i.connectThroughWireGuard(page.Section("NVMe/TCP through WireGuard"))
 	const connected = "[ $(cat /sys/class/nvme/*/state | grep -c live) = 3 ] && ls /dev/clade/db"
 	i.eventually(5*time.Minute, connected)
-	i.sh("set -e\n" + page.Section("LUKS through crypttab").Script("crypttab") + "\nfindmnt /srv; fstrim /srv")
+	i.sh(page.Section("LUKS through crypttab").Script("crypttab") + "\nfindmnt /srv; fstrim /srv")
 
 	owner := i.owner()
 	must(t, i.lab.Do(lab.FaultKillAll, owner))
@@ -50,7 +50,7 @@ func TestTheManualEncrypts(t *testing.T) {
 
 func (i *installed) connectThroughWireGuard(recipe manual.Text) {
 	const hostIP = "10.9.0.13"
-	create := func(ip string) string { return "set -e\n" + recipe.With("10.9.0.11", ip).Script("[Interface]") }
+	create := func(ip string) string { return recipe.With("10.9.0.11", ip).Script("[Interface]") }
 	peer := func(key, endpoint, ip string) string {
 		return recipe.With("PEER_KEY", key, "10.0.2.13", endpoint, hostIP, ip).Script("[Peer]")
 	}
@@ -63,7 +63,7 @@ func (i *installed) connectThroughWireGuard(recipe manual.Text) {
 		i.t.Cleanup(func() { i.onNode(node, "ip link delete clade") })
 		i.reconfigure(node, at.String(), ip+":4420")
 	}
-	i.sh("set -e\n" + recipe.Script("systemctl"))
+	i.sh(recipe.Script("systemctl"))
 	i.sh("mkdir -p /etc/nvme; echo " + nvmeHostNQN + " > /etc/nvme/hostnqn")
 	i.attachGuest(nvmeHostNQN, "--no-auth "+recipe.Script("--from"))
 	i.sh(recipe.With("10.9.0.11", "10.9.0.1").Script("host connect"))

@@ -179,7 +179,10 @@ func (w *work) grow() (longestMs float64) {
 	bytes := w.lab.Spec.SizeBytes * 3 / 2
 	must(w.t, w.lab.Grow(within(w.t, 10*time.Minute), 1, bytes))
 	longestMs = w.progress(60)
-	w.t.Log(w.run(w.m, fmt.Sprintf(`for i in $(seq 600); do [ $((i %% 10)) = 1 ] && echo e7.1 > /dev/etherd/revalidate; [ $(cat /sys/block/etherd*/size) = %d ] && break; sleep 0.3; done
+	w.t.Log(w.run(w.m, fmt.Sprintf(`for i in $(seq 600); do
+	[ $((i %% 10)) = 1 ] && echo e7.1 > /dev/etherd/revalidate || true
+	[ $(cat /sys/block/etherd*/size) = %d ] && break; sleep 0.3
+done
 resize2fs /dev/etherd/e7.1 2>&1 && df -k /mnt | tail -1`, bytes/512)))
 	var kib uint64
 	if _, err := fmt.Sscan(strings.Fields(w.run(w.m, "df -k /mnt | tail -1"))[1], &kib); err != nil || kib<<10 < bytes*4/5 {
@@ -196,7 +199,7 @@ func (w *work) widen() (longestMs float64) {
 	must(w.t, w.lab.Widen(within(w.t, 10*time.Minute), 1, macs))
 	longestMs = w.progress(60)
 	for limit := time.Now().Add(progressMax); ; time.Sleep(time.Second) {
-		known := w.run(w.m, "mount -t debugfs none /sys/kernel/debug 2>/dev/null; cat /sys/kernel/debug/aoe/e7.1")
+		known := w.run(w.m, "cat /sys/kernel/debug/aoe/e7.1")
 		n := len(regexp.MustCompile(`(?m)^([0-9a-f]{12}|[0-9a-f:]{17})`).FindAllString(known, -1))
 		if n == macs*w.lab.Spec.SANPaths {
 			return longestMs

@@ -15,7 +15,7 @@ var (
 )
 
 // nbdHelpers are shell functions that take a slot number.
-const nbdHelpers = `set -e
+const nbdHelpers = `
 connect() { clade host connect -i eth0 --transport nbd e7.$1 > /tmp/dev$1; }
 dev() { cat /tmp/dev$1; }
 await() { until eval "$1"; do sleep 0.3; done; }

@@ -146,7 +146,7 @@ func TestLibvirtSharesAVolume(t *testing.T) {
 		t.Helper()
 		for i, from := range guests {
 			mib := len(written)
-			written = append(written, s.run(from, fmt.Sprintf(`set -e
+			written = append(written, s.run(from, fmt.Sprintf(`
 head -c 1048576 /dev/urandom > /tmp/new
 dd if=/tmp/new of=/dev/vda bs=1M seek=%d conv=notrunc,fsync 2>/dev/null
 sha256sum < /tmp/new`, mib)))

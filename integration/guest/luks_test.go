@@ -131,7 +131,7 @@ ip -n $0 addr add 10.0.0.9/24 dev lan; for l in lo lan san; do ip -n $0 link set
 	}
 
 	on()
-	i.sh(`systemctl disable --now tangd.socket
+	i.sh(`systemctl disable --now tangd.socket || true # the system is still booting
 cat > /etc/network/interfaces <<END
 auto lo eth0 eth1
 iface lo inet loopback

@@ -306,13 +306,15 @@ func (m *Machine) do(ctx context.Context, j job) (*result, error) {
 	}
 }
 
-// Run executes a shell script (busybox sh) and returns what it printed. A script that fails is an error.
+// Run executes a script with the guest's /bin/sh (busybox ash or dash), and returns its output. The
+// script runs under set -e, which its background jobs inherit: the first failing command ends it
+// with an error.
 func (m *Machine) Run(ctx context.Context, script string) (string, error) {
 	seconds := 120
 	if t, ok := ctx.Deadline(); ok {
 		seconds = int(time.Until(t).Seconds()) + 1
 	}
-	r, err := m.do(ctx, job{Run: script, Seconds: seconds})
+	r, err := m.do(ctx, job{Run: "set -e\n" + script, Seconds: seconds})
 	if r == nil {
 		return "", err
 	}

@@ -19,9 +19,9 @@ func TestTheManualConnectsWithEachTransport(t *testing.T) {
 	for n, transport := range []string{"aoe", "nbd", "nbdfuse"} {
 		page := manual.Page(t, "docs/hosts/aoe.md").With("eth1", "eth0", "e7.1", fmt.Sprint("e7.", n+1))
 		follow := func(title string) {
-			script := "set -e"
+			script := ""
 			for _, step := range page.Section(title).Steps() {
-				script += "\n" + step.Script()
+				script += step.Script() + "\n"
 			}
 			i.sh(script)
 		}
@@ -31,6 +31,8 @@ func TestTheManualConnectsWithEachTransport(t *testing.T) {
 		i.sh(`findmnt /srv && grep kept /srv/file && sed -i '\,^/dev/clade/,d' /etc/fstab`)
 		follow("Disconnect")
 		i.sh("clade host devices | grep 'No volume'")
-		i.sh(fmt.Sprintf("rmmod %s; echo 'install %[1]s /bin/false' >/etc/modprobe.d/no-%[1]s.conf", transport))
+		if transport != "nbdfuse" { // which is not a kernel module
+			i.sh(fmt.Sprintf("rmmod %s; echo 'install %[1]s /bin/false' >/etc/modprobe.d/no-%[1]s.conf", transport))
+		}
 	}
 }

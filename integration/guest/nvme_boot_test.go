@@ -22,10 +22,10 @@ func TestTheManualBootsWithNVMeCLI(t *testing.T) {
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)
 	recipe := manual.Page(t, "docs/reference/nvme.md").Section("Boot and shutdown with nvme-cli").
 		With("10.0.1.11", "10.78.0.1", "10.0.1.12", "10.78.0.2", "10.0.1.13", "10.78.0.3")
-	i.sh("set -e\n" + recipe.Script("systemctl enable"))
+	i.sh(recipe.Script("systemctl enable"))
 	const connected = "[ $(cat /sys/class/nvme/*/state | grep -c live) = 3 ] && ls /dev/disk/by-id/nvme-Clade_*"
 	i.eventually(5*time.Minute, connected)
-	i.sh("set -e; vgcreate vg /dev/nvme?n1; lvcreate -L 32M -n db vg; mkfs.ext4 -q /dev/vg/db\n" +
+	i.sh("vgcreate vg /dev/nvme?n1; lvcreate -L 32M -n db vg; mkfs.ext4 -q /dev/vg/db\n" +
 		recipe.Script("/etc/fstab") + "\necho unsynced > /srv/file")
 	i.offWithoutWaiting()
 	i.shelf(false)

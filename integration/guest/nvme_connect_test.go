@@ -177,7 +177,7 @@ func TestNVMePersistent(t *testing.T) {
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)
 	i.clade("volume rename e7.2 scratch")
 	i.clade("volume attach scratch web --nvme")
-	i.sh(`set -ex; ` + nvmeConnect + `
+	i.sh(`set -x; ` + nvmeConnect + `
 vgcreate busy $(clade host connect scratch --transport nvme); lvcreate -l 1 busy # in use during the shutdown
 [ $(clade host connect db --persistent) = /dev/clade/db ]; mkfs.ext4 -q /dev/clade/db
 echo "/dev/clade/db /srv ext4 _netdev,nofail,x-systemd.device-timeout=infinity 0 0" >> /etc/fstab
@@ -185,10 +185,11 @@ systemctl daemon-reload; systemctl restart clade-nvme; mount /srv; echo unsynced
 	i.offWithoutWaiting()
 	i.shelf(false)
 	i.on()
-	i.sh("journalctl -u clade-nvme; clade host devices | grep 'db.*waiting' && ! clade host devices | grep scratch")
+	const showLog = "journalctl -u clade-nvme || true; "
+	i.sh(showLog + "clade host devices | grep 'db.*waiting' && ! clade host devices | grep scratch")
 	i.shelf(true)
-	i.eventually(5*time.Minute, "journalctl -u clade-nvme; grep -q unsynced /srv/file && clade host check")
-	i.sh(`set -ex; umount /srv; clade host disconnect /dev/clade/db
+	i.eventually(5*time.Minute, showLog+"grep -q unsynced /srv/file && clade host check")
+	i.sh(`set -x; umount /srv; clade host disconnect /dev/clade/db
 [ -z "$(find /dev/clade/db /etc/clade-host/nvme/* /sys/class/nvme/* 2> /dev/null)" ]
 [ -z "$(find /etc/systemd /run/systemd/system -name 'clade-nvme*')" ]; ! systemctl is-active clade-nvme`)
 }

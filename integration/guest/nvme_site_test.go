@@ -98,7 +98,7 @@ func (s *site) enableAPI() string {
 
 func (s *nvmeSite) logEvidence() {
 	if s.t.Failed() {
-		out, _ := s.m.Run(within(s.t, time.Minute), "dmesg | tail -n 70; cat /run/clade-host/follow/log; "+
+		out, _ := s.m.Run(within(s.t, time.Minute), "set +e; dmesg | tail -n 70; cat /run/clade-host/follow/log; "+
 			"grep . /sys/class/nvme/*/state /sys/block/nvme*/ana_state")
 		s.t.Log(out)
 	}
@@ -106,7 +106,7 @@ func (s *nvmeSite) logEvidence() {
 
 func (s *nvmeSite) sh(format string, args ...any) string {
 	s.t.Helper()
-	return s.run(s.m, "set -e; "+fmt.Sprintf(format, args...))
+	return s.run(s.m, fmt.Sprintf(format, args...))
 }
 
 // refused runs a script that must fail with a message.

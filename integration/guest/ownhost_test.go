@@ -72,7 +72,7 @@ func (s *site) joinGuest(name string, f Features) *member {
 	}
 	must(s.t, json.Unmarshal([]byte(out), &invited))
 	g := &member{s, m}
-	s.t.Log(g.run(m, fmt.Sprintf(`set -e
+	s.t.Log(g.run(m, fmt.Sprintf(`
 ip link set lo up
 ip link set eth0 up mtu %d
 ip link set eth1 up
@@ -98,7 +98,7 @@ sed -i '%s' /data/node/config.toml`, s.lab.Spec.MTU, invited.Token, name, longLe
 func (g *member) serve() {
 	g.t.Helper()
 	g.run(g.m, `ulimit -l unlimited
-while :; do clade serve --dir /data/node; sleep 1; done > /data/log 2>&1 < /dev/null &
+while :; do clade serve --dir /data/node || true; sleep 1; done > /data/log 2>&1 < /dev/null &
 for i in $(seq 600); do clade status --dir /data/node | grep -q 'its lease is valid' && exit; sleep 0.5; done
 tail -20 /data/log; exit 1`)
 }
@@ -133,12 +133,14 @@ func (g *member) shortMemory() {
 	dd if=/dev/zero of=/dev/null bs=$1M count=1 2>/dev/null &
 	for i in $(seq 300); do kill -0 $! 2>/dev/null || break; sleep 1; done
 	if kill -0 $! 2>/dev/null; then
+		set +e
 		for p in $! $(pidof clade); do for t in /proc/$p/task/*; do echo "$t $(cat $t/comm)"; cat $t/stack; done; done
 		cat /proc/meminfo
 		exit 1
 	fi
-	wait $!
-	echo "a program that wanted $1 MiB ended with $? after $(($(cut -d. -f1 /proc/uptime) - began)) s; $(grep Dirty /proc/meminfo)"
+	status=0; wait $! || status=$?
+	seconds=$(($(cut -d. -f1 /proc/uptime) - began))
+	echo "a program that wanted $1 MiB ended with $status after $seconds s; $(grep Dirty /proc/meminfo)"
 }
 cd /proc/sys/vm
 echo 90 > dirty_ratio; echo 80 > dirty_background_ratio; echo 100000 > dirty_expire_centisecs
@@ -155,7 +157,7 @@ dmesg | grep -i 'killed process'`))
 // AoE driver.
 func (g *member) mountsOverNBD() {
 	g.t.Helper()
-	g.t.Log(g.run(g.m, `set -e
+	g.t.Log(g.run(g.m, `
 clade initiator nbd -i eth0 e7.1 --socket /tmp/e7.1.sock > /data/nbd 2>&1 &
 for i in $(seq 300); do [ -S /tmp/e7.1.sock ] && break; sleep 0.2; done
 nbd-client -unix /tmp/e7.1.sock /dev/nbd0 -N e7.1 -persist

@@ -89,7 +89,7 @@ func (s *convergedSite) sh(script string, machines ...int) {
 	s.t.Helper()
 	s.together(machines, func(i int) error {
 		began := time.Now()
-		out, err := s.machines[i].Run(within(s.t, 5*time.Minute), fmt.Sprintf("set -e; N=%d\n%s", i+1, script))
+		out, err := s.machines[i].Run(within(s.t, 5*time.Minute), fmt.Sprintf("N=%d\n%s", i+1, script))
 		s.t.Logf("n%d, %.0f s: %.60q\n%s", i+1, time.Since(began).Seconds(), script, out)
 		return err
 	})

@@ -39,7 +39,7 @@ global { system_id_source = "uname" }' > /etc/lvm/lvm.conf`, m.spec.Name)+found(
 		}
 	}
 	const (
-		boot  = "vgchange -aay > /dev/null 2>&1; ls /sys/block | grep -c dm- || true"
+		boot  = "vgchange -aay > /dev/null 2>&1 || true; ls /sys/block | grep -c dm- || true"
 		sees  = "vgs --noheadings -o name,systemid,autoactivation 2> /dev/null"
 		disk  = "lvcreate -y -L 16M -n vm-1-disk-0 guests && lvchange -an guests/vm-1-disk-0"
 		start = "lvchange -aey guests/vm-1-disk-0"

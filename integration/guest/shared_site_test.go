@@ -216,7 +216,7 @@ func (h *sharedHost) follow(script string) error {
 	script = strings.NewReplacer("/dev/clade/shared", h.device(), "apt install", "dpkg-query -W",
 		"host_id = 1", fmt.Sprint("host_id = ", h.number)).Replace(script)
 	began := time.Now()
-	out, err := h.m.Run(within(h.t, 10*time.Minute), "set -e\n"+script)
+	out, err := h.m.Run(within(h.t, 10*time.Minute), script)
 	h.t.Logf("%s, %.0f s# %s\n%s", h.name, time.Since(began).Seconds(), script, out)
 	return err
 }

@@ -20,7 +20,7 @@ func TestSilentVolume(t *testing.T) {
 	m, err := Boot(within(t, 10*time.Minute), Spec{Image: img, Drive: built(t), Dir: s.dir, Name: "silent", Space: s.lab.SANNamespace(), Nics: []Nic{{s.lab.SANBridge(0), 9000}}})
 	must(t, err)
 	t.Cleanup(func() { must(t, m.Close()) })
-	s.run(m, `set -e; cat /dev/vda > /bin/clade; chmod +x /bin/clade; ip link set eth0 up mtu 9000
+	s.run(m, `cat /dev/vda > /bin/clade; chmod +x /bin/clade; ip link set eth0 up mtu 9000
 echo 86400 > /sys/module/aoe/parameters/aoe_deadsecs; echo eth0 > /sys/module/aoe/parameters/aoe_iflist; `+found("e7.1")+found("e7.2")+found("e7.3")+`mkfs.ext4 -q /dev/etherd/e7.1; mount /dev/etherd/e7.1 /mnt`)
 	check := func() []struct{ What, Do string } {
 		t.Helper()

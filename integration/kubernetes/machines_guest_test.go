@@ -16,7 +16,7 @@ const guestHost = "h5"
 
 // startKubelet does for the guest what init.sh does for the other hosts. The disk is moved over the
 // initramfs, because runc cannot start containers from a plain chroot.
-const startKubelet = `set -e
+const startKubelet = `
 echo 0 >/proc/sys/kernel/randomize_va_space # QEMU translates code again at each new address
 echo never >/sys/kernel/mm/transparent_hugepage/enabled # they are slow to clear
 ip link add lan type bridge

@@ -106,7 +106,7 @@ func (g *storageGuest) inGuest(script string) string {
 	g.Helper()
 	ctx, cancel := context.WithTimeout(g.Context(), ample)
 	defer cancel()
-	out, err := g.vm.Run(ctx, "set -e\n"+script)
+	out, err := g.vm.Run(ctx, script)
 	g.must(err)
 	return out
 }
