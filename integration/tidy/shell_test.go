@@ -49,7 +49,13 @@ func stringConstants(source string) (all []string) {
 }
 
 func TestShellAssertionsCanFail(t *testing.T) {
-	for name, text := range trackedFiles(t, "*.sh", ".ci/run", "integration/*.go", ":!integration/tidy") {
+	const shipped = "cmd/clade/package/"
+	files := trackedFiles(t, "*.sh", ".ci/run", "*_test.go", "integration/*.go", ":!integration/tidy",
+		shipped+"clade-backup", shipped+"clade-smart", shipped+"fence_clade_check")
+	for name, text := range files {
+		if !strings.Contains(text, "! ") {
+			continue
+		}
 		scripts := []string{text}
 		if strings.HasSuffix(name, ".go") {
 			scripts = stringConstants(text)
