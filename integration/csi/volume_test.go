@@ -5,11 +5,12 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
-	"time"
 
 	spec "github.com/container-storage-interface/spec/lib/go/csi"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
+
+	"clade/integration/wait"
 )
 
 // volume is an orchestrator's record of a volume. Its methods make the CSI calls.
@@ -148,15 +149,14 @@ func (v *volume) fills(h *host) {
 // patiently retries a call while it fails with a transient error.
 func (s *site) patiently(call func() error) {
 	s.t.Helper()
-	passes := func(err error) bool {
-		return status.Code(err) == codes.Unavailable ||
-			(err != nil && strings.Contains(err.Error(), "has not closed it"))
-	}
-	err := call()
-	for end := time.Now().Add(ample); passes(err) && time.Now().Before(end); err = call() {
-		time.Sleep(100 * time.Millisecond)
-	}
-	must(s.t, err)
+	wait.NoError(s.t, func() error {
+		s.t.Helper()
+		err := call()
+		if err != nil && status.Code(err) != codes.Unavailable && !strings.Contains(err.Error(), "has not closed it") {
+			s.t.Fatal(err)
+		}
+		return err
+	})
 }
 
 func (v *volume) on(h *host, calls ...func(*host) error) {
