@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"clade/integration/lab"
+	"clade/integration/wait"
 )
 
 //go:embed machine.sh
@@ -113,19 +114,19 @@ func (s *site) start(name string, number int, env ...string) *machine {
 		s.sh(`group=$(awk '$3 == "cgroup2" {print $2; exit}' /proc/mounts)/clade-$0
 			for i in $(seq 100); do find $group -depth -type d -delete 2>/dev/null && exit; sleep 0.1; done`, space)
 	})
-	for deadline := time.Now().Add(2 * time.Minute); ; time.Sleep(100 * time.Millisecond) {
-		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid)) // there is none yet
-		m.pid = strings.TrimSpace(string(children))
-		if m.pid != "" {
-			if out, _ := m.command("systemctl", "is-system-running", "--wait").Output(); len(out) > 0 && string(out) != "offline\n" { // it says so until it is up
-				s.t.Logf("%s is up: %s", name, bytes.TrimSpace(out))
-				return m
-			}
-		}
-		if len(ended) > 0 || time.Now().After(deadline) {
+	var state []byte
+	wait.Until(s.t, name+" is up", func() bool {
+		if len(ended) > 0 {
 			s.t.Fatalf("%s does not start", name)
 		}
-	}
+		children, _ := os.ReadFile(fmt.Sprintf("/proc/%d/task/%[1]d/children", cmd.Process.Pid)) // there is none yet
+		if m.pid = strings.TrimSpace(string(children)); m.pid != "" {
+			state, _ = m.command("systemctl", "is-system-running", "--wait").Output()
+		}
+		return len(state) > 0 && string(state) != "offline\n"
+	})
+	s.t.Logf("%s is up: %s", name, bytes.TrimSpace(state))
+	return m
 }
 
 // command prepares a command on the machine.
