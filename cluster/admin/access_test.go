@@ -25,6 +25,7 @@ import (
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
+	"clade/integration/wait"
 	"clade/membership"
 )
 
@@ -98,11 +99,11 @@ func TestPermissionsByListenerAndRole(t *testing.T) {
 			want               int
 		}{{"GET", pathHealth, "", c.health}, {"GET", pathMetrics, "", c.metrics}, {"GET", lowlevel.PathStatus, "", c.status}, {"GET", lowlevel.PathTokens, "", c.tokens},
 			{"POST", lowlevel.PathRequest, scrub, c.act}, {"POST", lowlevel.PathFault, `{"path":"x"}`, c.faults}} {
-			code, text := ask(t, insecure, x.method, c.base+x.path, x.body, headers...)
-			// The node's lease may expire if the test machine stalls.
-			for began := time.Now(); code == http.StatusServiceUnavailable && time.Since(began) < patience; {
+			code, text := 0, ""
+			wait.Until(t, c.who+" gets an answer at "+x.path, func() bool {
 				code, text = ask(t, insecure, x.method, c.base+x.path, x.body, headers...)
-			}
+				return code != http.StatusServiceUnavailable // the lease may expire if the machine stalls
+			})
 			if code != x.want {
 				t.Errorf("%s: %s %s: %d, not %d: %.200s", c.who, x.method, x.path, code, x.want, text)
 			}
