@@ -61,7 +61,8 @@ func TestShellAssertionsCanFail(t *testing.T) {
 			scripts = stringConstants(text)
 		}
 		for _, script := range scripts {
-			if !strings.Contains(script, "! ") {
+			// In the output of clade status, "! " begins a problem, and "-> " its remedy.
+			if !strings.Contains(script, "! ") || strings.Contains(script, "\n  -> ") {
 				continue
 			}
 			if command := ignoredNegation(script); command != "" {
