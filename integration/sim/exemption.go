@@ -47,6 +47,7 @@ const (
 	liarHasLeft
 	dueToGrow
 	lateZeros
+	thawedAnswer
 	twoHistories
 	replacedEvidence
 	remadeImage
@@ -96,6 +97,7 @@ var exemptionNames = [exemptionKinds]string{
 	liarHasLeft:          "disk leaves a volume before its lost writes are noticed",
 	dueToGrow:            "pool was due to grow before it was defragmented",
 	lateZeros:            "write of zeros is answered after a reservation's fence",
+	thawedAnswer:         "thawed owner answers a write after its successor's fence",
 	twoHistories:         "only ledgers judge a restore that may have forked",
 	replacedEvidence:     "a spare has replaced a disk with newer writes",
 	remadeImage:          "restored disk repeats a migration that has ended",

@@ -312,6 +312,12 @@ var finalExemptions = map[exemption]exemptionCase{
 			b.w.mayChangeNothing(&dataCopy{values: []uint64{0}, command: nvme.OpWriteZeroes}, mapped) ||
 			b.w.mayChangeNothing(&dataCopy{values: []uint64{0}}, &membership.Volume{})
 	}),
+	thawedAnswer: predicateCase(func(b *badState, legal bool) bool {
+		fence := reservationState{shownBy: 6}
+		withoutFreezes := b.w.wasDeposedBefore(fence, 5)
+		b.w.shape.features |= featStand
+		return withoutFreezes || b.w.wasDeposedBefore(fence, choose[raid.Epoch](legal, 5, 6))
+	}),
 	waitsForSpace: predicateCase(func(b *badState, legal bool) bool {
 		s := b.w.clients[0].sessions[0]
 		s.out = []*initiator.Op{{Kind: initiator.OpRead}}

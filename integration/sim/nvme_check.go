@@ -40,7 +40,7 @@ func (q *nvmeConn) noteRead(cmd *nvmeCommand) {
 	c := &dataCopy{n: w.history.n, at: w.sched.nowNs, proc: q.proc.number, epoch: to.epoch,
 		eligible: eligible && q.attachedIn(q.proc.node.State()), initMAC: q.route.client.mac, tag: uint32(q.id),
 		command: cmd.Opcode(), lba: r.blocks.First, sectors: int(r.blocks.Count), closedNs: forever}
-	c.hostLimit = func() int64 { return min(r.closedNs, q.fencedNs(), q.excludedNs(cmd)) }
+	c.hostLimit = func() int64 { return min(r.closedNs, q.fencedNs(), q.exclusion(cmd).shownNs) }
 	cmd.copy = c
 	if cmd.Opcode() != nvme.OpRead {
 		c.values = v.valuesIn(r.data, r.blocks)
@@ -132,10 +132,11 @@ func (q *nvmeConn) judgeSuccess(cmd *nvmeCommand) {
 	v, nowNs := m.history, w.sched.nowNs
 	label := fmt.Sprintf("command %#x of lba %d+%d, connection %d", c.command, c.lba, c.sectors, q.id)
 	mv := q.proc.node.State().Volume(m.volume)
-	switch {
+	switch fence := q.exclusion(cmd); {
 	case mv == nil || !c.eligible || q.fencedNs() < c.at:
 		q.fail("N10: %s was executed for a fenced host, or not by the owner", label)
-	case q.excludedNs(cmd) < c.at, c.write() && q.excludedNs(cmd) < nowNs && !w.mayChangeNothing(c, mv):
+	case fence.shownNs < c.at,
+		c.write() && fence.shownNs < nowNs && !w.mayChangeNothing(c, mv) && !w.wasDeposedBefore(fence, mv.Data.Epoch):
 		q.fail("N18: %s has completed behind the fence of a reservation", label)
 	case c.write() && c.hostLimit() < c.at:
 		q.fail("ghost write: %s was executed %d ms too late", label, (c.at-c.hostLimit())/ms)

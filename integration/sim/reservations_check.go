@@ -6,6 +6,7 @@ import (
 
 	"clade/cluster/core/nvme"
 	"clade/membership"
+	"clade/raid"
 )
 
 // The checker reads the order of a volume's reservation states from the nodes. Each state must
@@ -22,8 +23,9 @@ type reservationState struct {
 	reservationModel
 
 	decision  membership.ReservationDecision
-	appliedNs int64 // when the first node applied it
-	shownNs   int64 // when an answer first showed this state or a later one; or forever
+	appliedNs int64      // when the first node applied it
+	shownNs   int64      // when an answer first showed this state or a later one; or forever
+	shownBy   raid.Epoch // of the owner that gave that answer
 }
 
 type reservationHistory struct {
@@ -61,7 +63,7 @@ func (h *reservationHistory) observe(nowNs int64, a *membership.Access) (explain
 		decided := c.request.Host == d.Host && c.request.Action == d.Action && outcome == d.Outcome
 		if decided && next.matches(a.Reservation) {
 			h.pending = slices.Delete(h.pending, i, i+1)
-			h.states = append(h.states, reservationState{next, d, nowNs, forever})
+			h.states = append(h.states, reservationState{next, d, nowNs, forever, 0})
 			return true
 		}
 	}
@@ -79,19 +81,19 @@ func (h *reservationHistory) since(ns int64) []reservationState {
 	return h.states[first:]
 }
 
-// fencedNs returns since when hosts had known of a fence that was still in force when a command
-// ended, or forever.
-func (h *reservationHistory) fencedNs(host string, write bool, endedNs int64) int64 {
-	ns := forever
+// fence returns the first state of the fence that was still in force when a command ended. Without
+// such a fence, it returns a state that is never shown.
+func (h *reservationHistory) fence(host string, write bool, endedNs int64) reservationState {
+	first := reservationState{shownNs: forever}
 	for _, s := range slices.Backward(h.states) {
 		switch {
 		case s.excludes(host, write):
-			ns = s.shownNs
+			first = s
 		case s.appliedNs <= endedNs:
-			return ns
+			return first
 		}
 	}
-	return ns
+	return first
 }
 
 var reservationStatuses = map[membership.ReservationOutcome]nvme.Status{
@@ -120,7 +122,9 @@ func (q *nvmeConn) judgeReservation(cmd *nvmeCommand) {
 		q.fail("N19: %+v is answered with %v, which fits none of %+v", c.request, status, states)
 	}
 	for i := range shown + 1 {
-		states[i].shownNs = min(states[i].shownNs, w.sched.nowNs)
+		if states[i].shownNs == forever {
+			states[i].shownNs, states[i].shownBy = w.sched.nowNs, q.epoch()
+		}
 	}
 	h.pending = slices.DeleteFunc(h.pending, func(x *reservationCommand) bool {
 		return x.request.Host == c.request.Host && x.sentNs <= c.sentNs
@@ -136,7 +140,22 @@ func (q *nvmeConn) mayConflict(c *dataCopy) bool {
 		func(s reservationState) bool { return s.excludes(hostName(q.route.client), c.write()) })
 }
 
-// excludedNs returns from when on a reservation keeps an I/O command from taking effect.
-func (q *nvmeConn) excludedNs(cmd *nvmeCommand) int64 {
-	return q.controller.mount.history.reservations.fencedNs(hostName(q.route.client), cmd.copy.write(), cmd.endedNs)
+// exclusion returns the state that keeps an I/O command from taking effect, once it has been shown.
+func (q *nvmeConn) exclusion(cmd *nvmeCommand) reservationState {
+	return q.controller.mount.history.reservations.fence(hostName(q.route.client), cmd.copy.write(), cmd.endedNs)
+}
+
+// epoch returns the volume's epoch as far as the node knows it, or 0 if the volume is deleted.
+func (q *nvmeConn) epoch() raid.Epoch {
+	if v := q.proc.node.State().Volume(q.controller.mount.volume); v != nil {
+		return v.Data.Epoch
+	}
+	return 0
+}
+
+// wasDeposedBefore reports whether the owner of an epoch can have been frozen while a successor
+// showed a fence. When it thaws, it answers the writes that all disks had accepted before the
+// takeover. The history still requires their effect to precede the fence.
+func (w *world) wasDeposedBefore(fence reservationState, e raid.Epoch) bool {
+	return w.history.exempt.when(thawedAnswer, w.shape.features.has(featStand) && e < fence.shownBy)
 }
