@@ -314,9 +314,9 @@ var finalExemptions = map[exemption]exemptionCase{
 	}),
 	thawedAnswer: predicateCase(func(b *badState, legal bool) bool {
 		fence := reservationState{shownBy: 6}
-		withoutFreezes := b.w.wasDeposedBefore(fence, 5)
-		b.w.shape.features |= featStand
-		return withoutFreezes || b.w.wasDeposedBefore(fence, choose[raid.Epoch](legal, 5, 6))
+		thawed, caughtUp := &host{staleNs: b.w.sched.nowNs + 1}, &host{staleNs: b.w.sched.nowNs}
+		return b.w.wasFrozenDuring(fence, &host{}, 5) || b.w.wasFrozenDuring(fence, caughtUp, 5) ||
+			b.w.wasFrozenDuring(fence, thawed, choose[raid.Epoch](legal, 5, 6))
 	}),
 	waitsForSpace: predicateCase(func(b *badState, legal bool) bool {
 		s := b.w.clients[0].sessions[0]

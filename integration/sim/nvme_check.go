@@ -136,7 +136,8 @@ func (q *nvmeConn) judgeSuccess(cmd *nvmeCommand) {
 	case mv == nil || !c.eligible || q.fencedNs() < c.at:
 		q.fail("N10: %s was executed for a fenced host, or not by the owner", label)
 	case fence.shownNs < c.at,
-		c.write() && fence.shownNs < nowNs && !w.mayChangeNothing(c, mv) && !w.wasDeposedBefore(fence, mv.Data.Epoch):
+		c.write() && fence.shownNs < nowNs && !w.mayChangeNothing(c, mv) &&
+			!w.wasFrozenDuring(fence, q.proc.h, mv.Data.Epoch):
 		q.fail("N18: %s has completed behind the fence of a reservation", label)
 	case c.write() && c.hostLimit() < c.at:
 		q.fail("ghost write: %s was executed %d ms too late", label, (c.at-c.hostLimit())/ms)

@@ -153,9 +153,9 @@ func (q *nvmeConn) epoch() raid.Epoch {
 	return 0
 }
 
-// wasDeposedBefore reports whether the owner of an epoch can have been frozen while a successor
-// showed a fence. When it thaws, it answers the writes that all disks had accepted before the
+// wasFrozenDuring reports whether h, the owner of epoch e, was frozen while a successor showed a
+// fence. When it thaws, it answers the writes that the successor's disks had accepted before the
 // takeover. The history still requires their effect to precede the fence.
-func (w *world) wasDeposedBefore(fence reservationState, e raid.Epoch) bool {
-	return w.history.exempt.when(thawedAnswer, w.shape.features.has(featStand) && e < fence.shownBy)
+func (w *world) wasFrozenDuring(fence reservationState, h *host, e raid.Epoch) bool {
+	return w.history.exempt.when(thawedAnswer, w.sched.nowNs < h.staleNs && e < fence.shownBy)
 }
