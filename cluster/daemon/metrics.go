@@ -197,6 +197,8 @@ func (c *nodeCollector) collect() []prometheus.Metric {
 			float64(r.loop.offload.Switches())),
 		gauge("clade_raft_leader", "1 on the Raft leader.", b2f(r.node.Group().IsLeader())),
 		gauge("clade_raft_applied", "Index of the last applied entry.", float64(r.node.Group().Applied())),
+		gauge("clade_raft_last_change", "Index of the last applied entry that needs a metadata backup.",
+			float64(r.node.LastChange())),
 	}
 	out = append(out, collectLatencies(r.node.Latencies())...)
 	r.san.Stats(func(path int, x link.Stats, clockJump uint64) {

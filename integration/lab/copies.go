@@ -2,6 +2,7 @@ package lab
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,27 +13,27 @@ import (
 	"clade/cluster/poll"
 )
 
-// AwaitCopies waits until every disk has a copy of the control state that knows all that the cluster has agreed on until now. What is lost with the data
-// directories then is nothing of that: see docs/operate/recovery.md, clade recover. All nodes must
-// run.
+// AwaitCopies waits until every disk has a metadata backup with all changes so far, so that clade
+// recover loses none of them. All nodes must run.
 func (l *Lab) AwaitCopies(ctx context.Context) error {
-	index := uint64(0)
-	for i := range l.Nodes {
-		name := l.Nodes[i].Name
-		if err := patiently(ctx, func() error {
-			n, err := l.applied(ctx, name)
-			index = max(index, n)
-			return err
-		}); err != nil {
+	newest := uint64(0)
+	for _, n := range l.Nodes {
+		at, err := l.awaitApplied(ctx, n.Name, 0)
+		if err != nil {
 			return err
 		}
+		newest = max(newest, at.applied)
 	}
-	for i := range l.Nodes {
+	for i, n := range l.Nodes {
+		at, err := l.awaitApplied(ctx, n.Name, newest)
+		if err != nil {
+			return err
+		}
 		for _, disk := range l.disksOf(i) {
 			if err := patiently(ctx, func() error {
 				_, c, err := diskformat.ReadState(disk)
-				if err == nil && c.Index < index {
-					err = fmt.Errorf("it ends at %d, and the cluster is at %d", c.Index, index)
+				if err == nil && c.Index < at.lastChange {
+					err = fmt.Errorf("it ends at %d, and the last change is at %d", c.Index, at.lastChange)
 				}
 				return err
 			}); err != nil {
@@ -56,17 +57,34 @@ func patiently(ctx context.Context, do func() error) error {
 	}
 }
 
-// applied returns how far a node is in Raft's log.
-func (l *Lab) applied(ctx context.Context, node string) (uint64, error) {
-	text, err := l.Metrics(ctx, node)
-	if err != nil {
-		return 0, err
-	}
-	for line := range bytes.Lines(text) {
-		if value, ok := bytes.CutPrefix(line, []byte("clade_raft_applied ")); ok {
-			n, err := strconv.ParseFloat(string(bytes.TrimSpace(value)), 64)
-			return uint64(n), err
+// logPosition says how far a node is in the Raft log. The entries after lastChange only raise
+// floors, and are never backed up for their own sake.
+type logPosition struct{ applied, lastChange uint64 }
+
+// awaitApplied waits until a node has applied the entry at index.
+func (l *Lab) awaitApplied(ctx context.Context, node string, index uint64) (at logPosition, err error) {
+	err = patiently(ctx, func() error {
+		text, err := l.Metrics(ctx, node)
+		if err != nil {
+			return err
+		}
+		at = logPosition{gaugeIn(text, "clade_raft_applied"), gaugeIn(text, "clade_raft_last_change")}
+		if at.applied < max(index, 1) {
+			return fmt.Errorf("lab %s: %s has applied entry %d, not yet %d", l.Spec.Name, node, at.applied, index)
+		}
+		at.lastChange = cmp.Or(at.lastChange, at.applied) // earlier releases back up every entry
+		return nil
+	})
+	return at, err
+}
+
+// gaugeIn returns the value of a metric without labels, or 0 if there is none.
+func gaugeIn(metrics []byte, name string) uint64 {
+	for line := range bytes.Lines(metrics) {
+		if value, ok := bytes.CutPrefix(line, []byte(name+" ")); ok {
+			n, _ := strconv.ParseFloat(string(bytes.TrimSpace(value)), 64) // the node has formatted it
+			return uint64(n)
 		}
 	}
-	return 0, fmt.Errorf("lab %s: %s does not say how far it is in the log", l.Spec.Name, node)
+	return 0
 }
