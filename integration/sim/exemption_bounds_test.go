@@ -29,13 +29,29 @@ var usualPercent = map[exemption]float64{
 // restorePercent replaces usualPercent for seeds with restores, most of which may fork.
 var restorePercent = map[exemption]float64{remadeVolume: 30, untrustedDisk: 35, twoHistories: 80, needsBackup: 15}
 
+// boundPercent returns the bound of an exemption in runs that must have some features. If the
+// exemption needs a feature that one seed in four draws, it becomes four times as common.
+func boundPercent(e exemption, required featureSet) float64 {
+	bounds := usualPercent
+	if required.has(featRestore) {
+		bounds = restorePercent
+	}
+	percent := cmp.Or(bounds[e], rarePercent)
+	for _, f := range features {
+		if required.has(f.id) && f.chance > 0 {
+			percent /= f.chance
+		}
+	}
+	return percent
+}
+
 // excessiveExemptions describes the exemptions that too many runs have used. Any change to the
 // product gives the seeds new histories, so an excess counts only if chance cannot explain it.
-func (total *totals) excessiveExemptions(bounds map[exemption]float64) (excesses []string) {
+func (total *totals) excessiveExemptions(required featureSet) (excesses []string) {
 	for e := range exemptionKinds {
-		runs, percent := total.exemptRuns[e], cmp.Or(bounds[e], rarePercent)
-		if chanceOfAtLeast(runs, total.seeds, percent/100) < 1e-6 {
-			excesses = append(excesses, fmt.Sprintf("%d of %d runs use the exemption %q, whose bound is %g%%",
+		runs, percent := total.exemptRuns[e], boundPercent(e, required)
+		if percent < 100 && chanceOfAtLeast(runs, total.seeds, percent/100) < 1e-6 {
+			excesses = append(excesses, fmt.Sprintf("%d of %d runs use the exemption %q, whose bound is %.0f%%",
 				runs, total.seeds, exemptionNames[e], percent))
 		}
 	}
@@ -44,11 +60,11 @@ func (total *totals) excessiveExemptions(bounds map[exemption]float64) (excesses
 
 func (total *totals) checkExemptions(t *testing.T) {
 	t.Helper()
-	bounds := map[featureSet]map[exemption]float64{0: usualPercent, featRestore: restorePercent}[flaggedFeatures()]
-	if bounds == nil || *stepFlag != 1 {
-		return // these runs are no random sample
+	if *onlyFlag || *stepFlag != 1 {
+		t.Log("exemptions are not bounded: these runs are no random sample")
+		return
 	}
-	for _, excess := range total.excessiveExemptions(bounds) {
+	for _, excess := range total.excessiveExemptions(flaggedFeatures()) {
 		t.Error(excess)
 	}
 }
@@ -64,6 +80,7 @@ func chanceOfAtLeast(k, n int, p float64) (sum float64) {
 }
 
 func TestEveryExemptionHasABound(t *testing.T) {
+	var required featureSet
 	excessive := func(e exemption, runs, seeds int) bool {
 		var total totals
 		for i := range seeds {
@@ -71,7 +88,7 @@ func TestEveryExemptionHasABound(t *testing.T) {
 			r.exempt.when(e, i < runs)
 			total.add(r)
 		}
-		return len(total.excessiveExemptions(usualPercent)) > 0
+		return len(total.excessiveExemptions(required)) > 0
 	}
 	for e := range exemptionKinds {
 		if !excessive(e, 180, 200) || excessive(e, 4, 4) {
@@ -80,5 +97,9 @@ func TestEveryExemptionHasABound(t *testing.T) {
 	}
 	if excessive(dueToGrow, 7, 16) || !excessive(dueToGrow, 8, 16) || !excessive(dueToGrow, 80, 1000) {
 		t.Error("a rare exemption has the wrong bound")
+	}
+	required = featFull
+	if excessive(dueToGrow, 160, 1000) || !excessive(dueToGrow, 240, 1000) || excessive(remadeVolume, 1000, 1000) {
+		t.Error("a required feature scales the bounds wrongly")
 	}
 }
