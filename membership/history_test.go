@@ -196,7 +196,7 @@ func TestALedgerListsEachKeyOnceAndOnlyGainsSignatures(t *testing.T) {
 			t.Errorf("key %d is retired: %v", k, !want)
 		}
 	}
-	if full := make(KeyLedger, maxLedgerKeys); len(full.with(s.Nodes)) != maxLedgerKeys {
+	if full := make(KeyLedger, MaxLedgerKeys); len(full.with(s.Nodes)) != MaxLedgerKeys {
 		t.Error("the ledger does not fit into a handshake")
 	}
 	for _, k := range []LedgerKey{first.Credentials.Ledger[0], {Public: l[0].Public, Signed: 99}, {Signed: 1}} {

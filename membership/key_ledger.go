@@ -20,8 +20,8 @@ type LedgerKey struct {
 	Signature []byte    `json:"signature,omitempty"`
 }
 
-// maxLedgerKeys lets a ledger fit into a handshake. Later keys are not listed.
-const maxLedgerKeys = 2048
+// MaxLedgerKeys lets a ledger fit into a handshake. Later keys are not listed.
+const MaxLedgerKeys = 2048
 
 // Index returns the position of a key, or -1.
 func (l KeyLedger) Index(key PublicKey) int {
@@ -30,7 +30,7 @@ func (l KeyLedger) Index(key PublicKey) int {
 
 func (l KeyLedger) with(nodes []Node) KeyLedger {
 	for i := range nodes {
-		if key := nodes[i].Public; key != (PublicKey{}) && l.Index(key) < 0 && len(l) < maxLedgerKeys {
+		if key := nodes[i].Public; key != (PublicKey{}) && l.Index(key) < 0 && len(l) < MaxLedgerKeys {
 			l = append(slices.Clip(l), LedgerKey{Public: key})
 		}
 	}

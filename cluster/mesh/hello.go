@@ -23,6 +23,8 @@ import (
 // connection of any version and any cluster gets an answer that says what is wrong.
 const (
 	helloBytesMax = 1 << 20 // a Lineage may be long
+	// helloItemsMax bounds the fields and list elements, which cost far more memory than their text.
+	helloItemsMax = 1 << 15
 	helloTimeout  = 3 * time.Second
 	joinTimeout   = 15 * time.Second
 )
@@ -203,12 +205,18 @@ func readHello(r io.Reader, v any, h *wire.Hello) error {
 	if err != nil || n > helloBytesMax {
 		return errors.New("handshake: the other side does not speak Clade's node protocol")
 	}
-	body := make([]byte, n)
-	if _, err := io.ReadFull(r, body); err != nil {
+	body, err := io.ReadAll(io.LimitReader(r, int64(n))) // a stranger's claim alone allocates nothing
+	if err == nil && len(body) < n {
+		err = io.ErrUnexpectedEOF
+	}
+	if err != nil {
 		return fmt.Errorf("handshake: %w", err)
 	}
 	if err := wire.CheckFrame(head[:], body); err != nil {
 		return fmt.Errorf("handshake: %w", err)
+	}
+	if items := bytes.Count(body, []byte(",")); items > helloItemsMax {
+		return fmt.Errorf("handshake with %d items, at most %d", items, helloItemsMax)
 	}
 	if err := json.Unmarshal(body, v); err != nil {
 		return fmt.Errorf("handshake: %w", err)

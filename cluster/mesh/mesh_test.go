@@ -6,9 +6,11 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"fmt"
 	"math"
 	"net"
 	"runtime/metrics"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -487,8 +489,11 @@ func TestAStoppedReaderHoldsThePeerBack(t *testing.T) {
 	})
 }
 
-// strangerBytesMax bounds the memory that a hello may take: with handshakesMax under way all of them take 64 MiB at most.
-const strangerBytesMax = 1 << 20
+// These bound what reading a hello allocates, including garbage.
+const (
+	strangerBytesMax = 1 << 20  // for an ordinary hello
+	lineageBytesMax  = 16 << 20 // for one with a lineage, or of the full size
+)
 
 // FuzzReadHello: a hello of an unproven peer costs little, whatever is in it.
 func FuzzReadHello(f *testing.F) {
@@ -498,8 +503,9 @@ func FuzzReadHello(f *testing.F) {
 	}
 	f.Add(b.Bytes())
 	f.Add([]byte("\x00\x00\x00\x02\x00\x00\x00\x00{}"))
+	f.Add([]byte("\x00\x10\x00\x00\x00\x00\x00\x00")) // claims helloBytesMax
 	f.Fuzz(func(t *testing.T, data []byte) {
-		n := costOf(func() {
+		n := costOf(strangerBytesMax, func() {
 			var h Hello
 			_ = readHello(bytes.NewReader(data), &h, &h.Hello)
 		})
@@ -529,14 +535,14 @@ func FuzzReadHello(f *testing.F) {
 
 // costOf returns how many bytes f asks the heap for. The runtime counts for the whole process, where goroutines of earlier
 // tests may still be ending: they can only add, so the least of several runs is nearest to f's own.
-func costOf(f func()) uint64 {
+func costOf(bound uint64, f func()) uint64 {
 	s := []metrics.Sample{{Name: "/gc/heap/allocs:bytes"}}
 	allocated := func() uint64 {
 		metrics.Read(s)
 		return s[0].Value.Uint64()
 	}
 	least := uint64(math.MaxUint64)
-	for try := 0; try < 20 && least > strangerBytesMax; try++ {
+	for try := 0; try < 20 && least > bound; try++ {
 		if try > 0 {
 			time.Sleep(time.Millisecond << min(try, 6))
 		}
@@ -563,13 +569,50 @@ func TestALongHelloCostsLittle(t *testing.T) {
 			}
 		}
 		var err error
-		n := costOf(func() {
+		n := costOf(strangerBytesMax, func() {
 			var h Hello
 			err = readHello(bytes.NewReader(frame), &h, &h.Hello)
 		})
 		if n > strangerBytesMax || err == nil {
 			t.Errorf("%s: %d bytes take %d; %v", name, len(frame), n, err)
 		}
+	}
+}
+
+func TestAFullSizeHelloHasABoundedCost(t *testing.T) {
+	for _, elements := range []int{helloItemsMax, helloItemsMax + 1, helloBytesMax/3 - 20} {
+		for _, list := range []string{"ledger", "members", "keys"} {
+			body := fmt.Sprintf(`{"lineage":{%q:[%s{}]}}`, list, strings.Repeat("{},", elements))
+			frame := append(make([]byte, wire.FrameHeaderBytes), body...)
+			if err := wire.Seal(frame, nil); err != nil {
+				t.Fatal(err)
+			}
+			var h Hello
+			n := costOf(lineageBytesMax, func() {
+				h = Hello{}
+				_ = readHello(bytes.NewReader(frame), &h, &h.Hello)
+			})
+			if decoded := h.Lineage != nil; n > lineageBytesMax || decoded != (elements == helloItemsMax) {
+				t.Errorf("%d elements of %s take %d bytes; decoded: %t", elements, list, n, decoded)
+			}
+		}
+	}
+}
+
+func TestTheLargestLineageFitsAHello(t *testing.T) {
+	key := membership.LedgerKey{Signed: membership.MaxLedgerKeys, Signature: make([]byte, 64)}
+	l := &Lineage{Ledger: slices.Repeat(membership.KeyLedger{key}, membership.MaxLedgerKeys),
+		Members: make([]Peer, membership.MaxNodes), Keys: make([]membership.KeyOf, membership.MaxNodes)}
+	side := membership.Side{Nodes: make([]string, membership.MaxNodes)}
+	side.History.Marks = make([]membership.Mark, membership.MaxMarks)
+	l.History = wire.History{Own: side, Divergence: &membership.Divergence{Restored: side, Original: side}}
+	var frame bytes.Buffer
+	if err := writeHello(&frame, Hello{Hello: NewHello(ForLineage, Self{Node: 1}), Lineage: l}); err != nil {
+		t.Fatal(err)
+	}
+	var h Hello
+	if err := readHello(&frame, &h, &h.Hello); err != nil || len(h.Lineage.Ledger) != len(l.Ledger) {
+		t.Fatal("the lineage does not arrive whole:", err)
 	}
 }
 
