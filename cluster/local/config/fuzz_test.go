@@ -13,6 +13,7 @@ import (
 func FuzzConfig(f *testing.F) {
 	f.Add([]byte("node = 'n1'\nadvertise = '10.0.0.1:7770'\nsan = ['eth1', '02:00:00:00:00:01']\n[cache]\nvolume = '6MB'\n[timing]\nlease = '480ms'\n"))
 	f.Add([]byte("node = \"n\"\n[log]\nlevel = 'debug'\nformat = 'json'\n[admin]\ntcp = ':1'\n"))
+	f.Add([]byte("notify = ''\n"))
 	f.Add([]byte("#\x80"))
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, text []byte) {
@@ -40,9 +41,9 @@ func FuzzConfig(f *testing.F) {
 	})
 }
 
-// normal makes empty lists nil, and drops the notes, which describe a file and not its settings.
+// normal makes empty lists nil, and drops what describes a file and not its settings.
 func normal(c Config) Config {
-	c.Notes = nil
+	c.Notes, c.Declined = nil, 0
 	if len(c.Peers) == 0 {
 		c.Peers = nil
 	}
