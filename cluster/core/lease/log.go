@@ -38,7 +38,7 @@ type LogTimes struct {
 // Slow reports whether all recent writes were slow.
 func (t LogTimes) Slow() bool { return t.LeastNs >= logSlowNs }
 
-// logTimesLifeNs is how long a write counts as recent. A stable cluster writes nothing.
+// logTimesLifeNs is how long a write counts as recent. An idle cluster writes nothing.
 const logTimesLifeNs = 300 * second
 
 // Times returns how long writes take.
