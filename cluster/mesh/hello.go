@@ -23,7 +23,7 @@ import (
 // connection of any version and any cluster gets an answer that says what is wrong.
 const (
 	helloBytesMax = 1 << 20 // a Lineage may be long
-	// helloItemsMax bounds the fields and list elements, which cost far more memory than their text.
+	// helloItemsMax bounds the fields and list elements, which take more memory than their text.
 	helloItemsMax = 1 << 15
 	helloTimeout  = 3 * time.Second
 	joinTimeout   = 15 * time.Second
