@@ -53,6 +53,43 @@ func TestWhatATakeoverDoesWithImages(t *testing.T) {
 	})
 }
 
+// A floor that is too high stops a volume whose disks are current, so only sure evidence raises it.
+func TestWhatRevealsAFloor(t *testing.T) {
+	var c takeoverCase
+	for name, prevent := range map[string]func(){
+		"":                            func() {},
+		"Raft cannot record it":       func() { c.reveals = false },
+		"Raft may be outdated":        func() { c.v.Unsure = true },
+		"the floor shows the images":  func() { c.floor = raid.Floor{Epoch: 2, Steps: 1, Seq: 5} },
+		"disk 1 is damaged":           func() { c.disk[1].Damaged = true },
+		"it is stale":                 func() { c.stale(1, 5) },
+		"it has lost the volume":      func() { c.disk[1] = nil },
+		"it has no list":              func() { c.disk[1].InSyncList = nil },
+		"its list has another epoch":  func() { c.disk[1].InSyncList.Epoch++ },
+		"its list leaves a disk out":  func() { c.disk[1].InSyncList.In = raid.DiskSet{1, 2} },
+		"one step may be in progress": func() { c.disk[1].InSyncList.No -= 2 },
+	} {
+		c.reset()
+		c.reveals = true
+		c.list(2, 3, 1, 2, 3)
+		for _, image := range []*raid.Report{c.disk[2], c.disk[3]} {
+			image.Commit = 4
+			image.InSyncList.No -= 3
+		}
+		prevent()
+		c.decision()
+		c.behind = raid.DiskSet{2, 3}
+		c.revealFloor(c.v)
+		var want raid.Floor
+		if name == "" {
+			want = raid.Floor{Epoch: 2, Steps: 2, Seq: 5}
+		}
+		if c.revealed != want {
+			t.Errorf("%q: %+v, want %+v", name, c.revealed, want)
+		}
+	}
+}
+
 // fork stops a mirror: epoch 2 has ended at batch 5 without disk 1, which has committed batch 6.
 func (c *takeoverCase) fork() {
 	c.mirror()
