@@ -147,6 +147,34 @@ func TestPreemptWaitsForAWriteInFlight(t *testing.T) {
 	l.web.mustRead(0, 2)
 }
 
+// A write to a part of an inherited block has to fetch the rest, which a silent parent never sends.
+func TestPreemptDropsWritesThatWaitForAParent(t *testing.T) {
+	l := newReservedLab(t)
+	l.web.write(0, 1, nvme.Success)
+	l.mustSnap(l.vol, wire.SnapshotCreate, "base")
+	clone := l.clone(l.vol, cloning("base", 2))
+	owner := l.box(l.server(1).id%3 + 1)
+	l.moveTo(clone, 2, owner.id)
+	l.must(1, attach(clone, "web", "db"))
+	l.pass(100 * ms)
+	web, db := owner.path(clone), owner.pathOf("db", clone)
+	web.expect(web.register(1), nvme.Success)
+	db.expect(db.register(2), nvme.Success)
+	web.expect(web.io.send(reservationCommand(membership.ReservationAcquire, 1, 0)), nvme.Success)
+
+	l.server(1).loses = func(m *wire.PeerMessage) bool { return m.Fetched != nil }
+	write := db.io.send(nvme.NewIO(nvme.OpWrite, nvme.Range{Count: 1}), make([]byte, nvme.BlockBytes))
+	db.expectToWait(write, 100*ms)
+	began := l.now
+	web.expect(web.preempt(1, 2), nvme.Success)
+	if took := l.now - began; took > 200*ms {
+		t.Errorf("the preemption took %d ms", took/ms)
+	}
+	l.server(1).loses = nil
+	l.pass(2 * second)
+	web.mustRead(0, 1)
+}
+
 func TestPreemptAndReportWaitForBackups(t *testing.T) {
 	l := newReservedLab(t)
 	backUp := func() {
@@ -218,12 +246,12 @@ func TestAnAbandonedRegisterUndoesNoFence(t *testing.T) {
 func TestReportWaitsForAnUndecidedCommand(t *testing.T) {
 	l := newReservedLab(t)
 	owner := l.server(1)
-	owner.loses = func(m *wire.PeerMessage) bool { return m.Raft != nil }
+	l.server(1).loses = func(m *wire.PeerMessage) bool { return m.Raft != nil }
 	l.web.preempt(1, 2)
 	owner.input(func(now int64) { owner.node.NVMe().Closed(now, l.web.io.id) })
 	report := l.db.report()
 	l.db.expectToWait(report, 100*ms)
-	owner.loses = nil
+	l.server(1).loses = nil
 	l.db.expectKeys(report, 1)
 }
 
