@@ -302,7 +302,8 @@ func (s *sharedSite) writeThroughFailover(hosts []*sharedHost, meanwhile func())
 
 // countUnderLock has all hosts of a cluster file system increment one counter.
 func (s *sharedSite) countUnderLock(hosts ...*sharedHost) {
-	s.each("echo 0 > /srv/count", hosts[0])
+	// On OCFS2, a host can get EEXIST without O_EXCL if another creates the file simultaneously.
+	s.each("echo 0 > /srv/count; touch /srv/lock", hosts[0])
 	s.each(`for i in $(seq 10); do flock /srv/lock sh -c 'read n < /srv/count; echo $((n + 1)) > /srv/count'; done`,
 		hosts...)
 	s.each(fmt.Sprintf("grep -x %d /srv/count", 10*len(hosts)), hosts...)
