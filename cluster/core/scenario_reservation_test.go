@@ -246,12 +246,12 @@ func TestAnAbandonedRegisterUndoesNoFence(t *testing.T) {
 func TestReportWaitsForAnUndecidedCommand(t *testing.T) {
 	l := newReservedLab(t)
 	owner := l.server(1)
-	l.server(1).loses = func(m *wire.PeerMessage) bool { return m.Raft != nil }
+	owner.loses = func(m *wire.PeerMessage) bool { return m.Raft != nil }
 	l.web.preempt(1, 2)
 	owner.input(func(now int64) { owner.node.NVMe().Closed(now, l.web.io.id) })
 	report := l.db.report()
 	l.db.expectToWait(report, 100*ms)
-	l.server(1).loses = nil
+	owner.loses = nil
 	l.db.expectKeys(report, 1)
 }
 
