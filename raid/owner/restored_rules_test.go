@@ -78,7 +78,7 @@ func TestWhatRevealsAFloor(t *testing.T) {
 		}
 		prevent()
 		c.decision()
-		c.behind = raid.DiskSet{2, 3}
+		c.behind = raid.DiskSet{2, 3} // in every case, so that only revealFloor judges disk 1
 		c.revealFloor(c.v)
 		var want raid.Floor
 		if name == "" {
