@@ -130,9 +130,11 @@ soak: ## Simulation: simulate fresh seeds on all cores (MINUTES=10)
 	    -start $$(($(START) + RANDOM * 1000000 + RANDOM * 10)) 2>&1 & runs="$$runs $$!"; \
 	done; failed=0; for run in $$runs; do wait $$run || failed=1; done; exit $$failed
 
-mutations: ## Simulation: check that a test fails without each protocol rule
-	$(GO) test -tags mutation -count=1 -p 1 -timeout $(TIMEOUT) -vet=off -run Mutation \
-	  $$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)
+mutations: ## Simulation: check that a test fails without each protocol rule (PKG=./store RULE=VOID)
+	overlay=$$($(GO) run ./integration/rules/overlay) && \
+	$(GO) test -tags mutation -overlay $$overlay -count=1 -p 1 -timeout $(TIMEOUT) -vet=off \
+	  $(or $(PKG),$$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)) \
+	  -run 'Mutation$(if $(RULE),/^$(RULE)$$)' $(ARGS)
 
 mutate: ## Everyday: list the conditions that no test checks (PKG=./membership, or REF=commit)
 	@[ -n "$(PKG)$(REF)" ] || { echo "which code? make mutate PKG=./membership, or make mutate REF=HEAD"; exit 2; }

@@ -7,7 +7,6 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // MaxAttached limits the hosts of one volume. The volume announces itself to each of them.
@@ -125,7 +124,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	switch {
 	case c.Everybody && c.Exclusive:
 		return void("a volume cannot be both exclusive and open to all: %w", ErrInvalid)
-	case (was.ShutOut > c.Seen || (c.Everybody && was.LetIn > c.Seen)) && !rule.Off("ATTACH_LATE"):
+	case was.ShutOut > c.Seen || (c.Everybody && was.LetIn > c.Seen):
 		return Result{Err: ErrOvertaken}
 	case c.Everybody: // this also ends the attachments, so it counts in both directions
 		w.Access.Restricted, w.Access.Hosts, w.Access.Detached = false, nil, nil
@@ -200,7 +199,7 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	}
 	w, was := *v, &v.Access
 	switch {
-	case was.LetIn > c.Seen && !rule.Off("DETACH_LATE"):
+	case was.LetIn > c.Seen:
 		return Result{Err: ErrOvertaken}
 	case !was.Restricted && !c.Everybody:
 		return void("volume %s is %w, so a single host cannot be detached; first attach the hosts that may use it: "+

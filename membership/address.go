@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"clade/aoe"
-	"clade/raid/rule"
 )
 
 // Limits of addresses.
@@ -105,7 +104,7 @@ func (a Addresses) MAC(slot Slot, path, which int) aoe.MAC {
 
 // SlotAt returns the slot of an AoE address, or false if the shelf is not one of the cluster's.
 func (a Addresses) SlotAt(shelf uint16, minor uint8) (Slot, bool) {
-	if shelf == a.First || rule.Off("SHELF_MATCH") {
+	if shelf == a.First {
 		return SlotOn(0, minor), true
 	}
 	for i := range a.Shelves.Further {

@@ -3,8 +3,6 @@ package membership
 import (
 	"cmp"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // MaxIdleSeries bounds the idle series that a cluster verifies, and its dormant schedules.
@@ -45,7 +43,7 @@ func (t *Groups) endSeries(s *State, chosen func(*Series) bool) {
 }
 
 func (b *Backups) addIdle(s *State, ended ...*Series) {
-	if !s.Has(CapBackupCare) || len(ended) == 0 || rule.Off("BACKUP_IDLE") {
+	if !s.Has(CapBackupCare) || len(ended) == 0 {
 		return
 	}
 	idle := slices.Clone(b.Idle)
@@ -91,7 +89,7 @@ func lastOf[T any](list []T, n int) []T { return list[max(len(list)-n, 0):] }
 // resumedSchedules returns both lists of schedules, after moving those whose subject is back.
 func (s *State) resumedSchedules() (schedules []BackupSchedule, dormant []DormantSchedule) {
 	b := s.Backups()
-	if len(b.Dormant) == 0 || rule.Off("BACKUP_DORMANT") {
+	if len(b.Dormant) == 0 {
 		return b.Schedules, b.Dormant
 	}
 	volumes, groups := s.restoredSubjects()

@@ -3,8 +3,6 @@ package membership
 import (
 	"cmp"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // A repository has lanes for runs of different sizes, and each lane holds RunsPerLane runs. So a
@@ -25,9 +23,6 @@ const (
 
 // LaneOf returns the lane of a backup that reads this many bytes.
 func LaneOf(bytes uint64) int {
-	if rule.Off("BACKUP_LANES") {
-		return 0
-	}
 	lane, _ := slices.BinarySearch(laneBytes[:], bytes)
 	return lane
 }

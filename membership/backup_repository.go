@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // The cluster only coordinates the backups of volumes: agents move the data. This file has the
@@ -111,9 +110,6 @@ func (b *Backups) putRepository(r Repository) {
 // suspendBackups follows a recovery. The original cluster may still be writing its series, or may
 // have continued them after the metadata backup, so the recovered cluster gives them up.
 func (t *Groups) suspendBackups(before *State) {
-	if rule.Off("BACKUP_RECOVERED") {
-		return
-	}
 	b := &t.Backups
 	for _, r := range b.Repositories {
 		r.Suspended = true

@@ -5,8 +5,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-
-	"clade/raid/rule"
 )
 
 const (
@@ -112,7 +110,7 @@ func (x *Series) Overdue(nowMs int64) bool {
 	_, lengthMs := x.Keep.period(nowMs)
 	limitMs := lengthMs + min(max(lengthMs/2, hourMs), dayMs)
 	lastMs := cmp.Or(x.Last.TimeMs, x.SinceMs)
-	return !x.Keep.Off() && (nowMs-lastMs > limitMs || (inFuture(lastMs, nowMs) && !rule.Off("B14")))
+	return !x.Keep.Off() && (nowMs-lastMs > limitMs || inFuture(lastMs, nowMs))
 }
 
 // DueSeries returns the series of a repository that need a run, including those that are

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // errBackupChanged ends a run or an edit that another one has overtaken.
@@ -45,7 +44,7 @@ type RunRef struct {
 // running returns a copy of the row, unless the run has ended or a later one has begun (B3).
 func (c *RunRef) running(s *State) (*Series, error) {
 	x, err := s.Backups().edit(c.Series)
-	if err == nil && (x.Claim == nil || (x.Number != c.Number && !rule.Off("B3_COMMIT"))) {
+	if err == nil && (x.Claim == nil || x.Number != c.Number) {
 		return nil, errBackupChanged
 	}
 	return x, err
@@ -78,11 +77,11 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 	switch err := cmp.Or(b.Writable(x.Repository), checkBackupTexts(c.Agent, c.RepositoryID)); {
 	case err != nil:
 		return Result{Err: err}
-	case c.Number != x.Number+1, c.Committed != x.Committed && !rule.Off("B3_BEGIN"):
+	case c.Number != x.Number+1, c.Committed != x.Committed:
 		return Result{Err: errBackupChanged}
 	case c.Diverged && x.Idle != nil: // another agent has noticed it first
 		return Result{Err: errBackupChanged}
-	case c.Diverged && !rule.Off("B8_RESTART"):
+	case c.Diverged:
 		if x.Committed != "" { // a problem until a verification, which is due now, has counted the loss
 			x.Verification.Error = "the repository does not match the cluster's record, so backups may be lost"
 			x.VerifiedMs = c.TimeMs - dayMs
@@ -92,14 +91,14 @@ func (c *BackupBegin) apply(s *State, h Header) Result {
 		return Result{}
 	case !x.accepts(c.Kind):
 		return Result{Err: errBackupChanged}
-	case others >= RunsPerLane && !rule.Off("B19"):
+	case others >= RunsPerLane:
 		return void("repository %s is %w by %d other runs", x.Repository, ErrInUse, others)
 	}
 	x.Number = c.Number
 	x.Claim = Claim{Agent: c.Agent, Kind: c.Kind}.renewed(s, h, c.TimeMs)
 	// An interrupted backup continues with its set (B15), but a requested one must not be older
 	// than its request.
-	fresh := c.Kind == RunManual && !x.Request.Begun && !rule.Off("BACKUP_FRESH")
+	fresh := c.Kind == RunManual && !x.Request.Begun
 	if c.Kind.backsUp() && (fresh || !x.canContinue(s)) {
 		x.Pending = x.Number
 	}
@@ -149,7 +148,7 @@ func (x *Series) canContinue(s *State) bool {
 // begin, because nothing would ever delete it.
 func (b *Backups) awaitsSet(name string) bool {
 	x := b.SeriesOfSet(name)
-	return (x != nil && name == x.SetName(x.Pending)) || (len(b.Series) > 0 && rule.Off("BACKUP_AWAITED"))
+	return x != nil && name == x.SetName(x.Pending)
 }
 
 // noteEviction makes the next set of a series wait for free space (B16).
@@ -262,7 +261,7 @@ func (c *BackupEnd) apply(s *State, _ Header) Result {
 func (c *BackupEnd) endBackup(x *Series, kind RunKind) {
 	x.AttemptMs = c.TimeMs
 	x.noteEnd(c)
-	if kind == RunManual || (c.Lost && !rule.Off("B22_SET")) { // no run would finish this set
+	if kind == RunManual || c.Lost { // no run would finish this set
 		x.Pending = 0
 	}
 }
@@ -276,5 +275,5 @@ func (x *BackupAttempts) noteEnd(c *BackupEnd) {
 	x.NoCompact = x.NoCompact || c.Lost
 	x.Lane = 0
 	x.NoSpace = c.NoSpace
-	x.Reclaim = c.NoSpace && !rule.Off("BACKUP_RECLAIM")
+	x.Reclaim = c.NoSpace
 }

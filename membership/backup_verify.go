@@ -3,8 +3,6 @@ package membership
 import (
 	"cmp"
 	"fmt"
-
-	"clade/raid/rule"
 )
 
 // VerifySlices is the number of slices into which verification divides a series' objects. By
@@ -57,7 +55,7 @@ func (x *Series) VerifyOverdue(nowMs int64) bool {
 func (c *BackupEnd) endVerification(s *State, x *Series) {
 	x.VerifiedMs = c.TimeMs
 	x.Verified++
-	if !s.Has(CapBackupCare) || rule.Off("BACKUP_VERIFY_ERROR") {
+	if !s.Has(CapBackupCare) {
 		if x.Failures == 0 { // the error of a backup is more important
 			x.Error = c.Error
 		}

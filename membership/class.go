@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Each disk has a class, and each volume is stored on the disks of one class. This file has the
@@ -160,7 +159,7 @@ func (c *DiskAdd) needs() Capability {
 // class, whatever the kernel reports (P1).
 func (d *Disk) detected(s *State) {
 	found := d.Hardware.Detected.Class
-	if found == "" || (d.Class != "" && !rule.Off("P1")) {
+	if found == "" || d.Class != "" {
 		return
 	}
 	d.Class = found
@@ -175,7 +174,7 @@ func (d *Disk) detected(s *State) {
 func (d *Disk) keepsOwnClass(s *State, old Disk) bool {
 	found := d.Hardware.Detected
 	differs := !found.Guessed && found.Class != old.Hardware.Detected.Class
-	return s.Has(CapOwnClass) && d.Class != "" && (d.Class != found.Class || differs) && !rule.Off("P9_OWN")
+	return s.Has(CapOwnClass) && d.Class != "" && (d.Class != found.Class || differs)
 }
 
 // lendSpace marks the shards that a replacement of another class has taken over as borrowed, so
@@ -195,7 +194,7 @@ func (d *Disk) lendSpace(s *State, old Disk) {
 // two drives are compared instead.
 func (d *Disk) inheritClass(old Disk) {
 	own := d.Class
-	if old.Class == "" || own == old.Class || rule.Off("P9") {
+	if old.Class == "" || own == old.Class {
 		return
 	}
 	d.Class, d.Unlike = old.Class, own
@@ -248,9 +247,6 @@ func (c *DiskSetClass) apply(s *State, _ Header) Result {
 	for _, v := range s.Volumes {
 		w := *v
 		w.Choice.Borrowed = normalise(v.Choice.Borrowed.Minus(relabelled))
-		if rule.Off("P7") {
-			w.Choice.Borrowed = v.Data.Disks()
-		}
 		if !slices.Equal(w.Choice.Borrowed, v.Choice.Borrowed) {
 			s.putVolume(&w)
 		}
@@ -264,7 +260,7 @@ func (c *DiskSetClass) apply(s *State, _ Header) Result {
 
 // holdRebalancing keeps a change of classes from starting a rebalancing: disks that were in balance
 // with their previous class may not be with the new one.
-func (m *Moving) holdRebalancing() { m.Held = m.Rebalance && !rule.Off("P7_REBALANCE") }
+func (m *Moving) holdRebalancing() { m.Held = m.Rebalance }
 
 // Rebalances reports whether automatic rebalancing is on, and not held.
 func (m *Moving) Rebalances() bool { return m.Rebalance && !m.Held }

@@ -10,7 +10,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // VolumeClass is the class of disks on which a volume is stored.
@@ -67,7 +66,7 @@ const (
 // Suits decides whether a volume may use a disk. Every operation that places shards asks it (P4).
 func (c *Choice) Suits(d *Disk) Suitability {
 	switch {
-	case !c.Class.Name.Specific() || d.Class == c.Class.Name || rule.Off("P4"):
+	case !c.Class.Name.Specific() || d.Class == c.Class.Name:
 		return Suitable
 	case c.Class.Named:
 		return Forbidden
@@ -109,7 +108,7 @@ func (c *Choice) MayMigrate(s *State, from, to *Disk) bool {
 	if from == nil {
 		return false
 	}
-	rebuilds := (s.Lost(from) || from.State == DiskDetached) && !rule.Off("P5")
+	rebuilds := s.Lost(from) || from.State == DiskDetached
 	return rebuilds || c.Suits(from) < Suitable
 }
 
@@ -131,7 +130,7 @@ func (c *Choice) Outside(s *State, v *Volume) raid.DiskSet {
 func (c *Choice) borrow(s *State, v *Volume, disks raid.DiskSet) {
 	outside := disks.Minus(c.Within(s, disks, Suitable))
 	outside = slices.DeleteFunc(slices.Clone(outside), v.Uses)
-	if len(outside) > 0 && !rule.Off("P5_RETURN") {
+	if len(outside) > 0 {
 		unused := func(id raid.DiskID) bool { return !v.Uses(id) }
 		c.Borrowed = outside.Union(slices.DeleteFunc(slices.Clone(c.Borrowed), unused))
 	}
@@ -196,7 +195,7 @@ func (c *Create) offered(s *State) raid.DiskSet {
 // Inherit gives a clone, a copy or a replica the class of its source (P3), unless an operator has
 // named a class or disks. Nobody has named it for the new volume, so it is a preference.
 func (c *Create) Inherit(class DiskClass) {
-	if c.Class.Name == "" && len(c.Chosen) == 0 && !rule.Off("P3") {
+	if c.Class.Name == "" && len(c.Chosen) == 0 {
 		c.Class.Name = class
 	}
 }
@@ -227,7 +226,7 @@ func (c *Create) chooseClass(s *State) {
 	for _, name := range names {
 		disks := space.Only(all.Disks(name))
 		weakens := domain.Kind().Count(disks) < layout.Width() || (toleratesRack(space) && !toleratesRack(disks))
-		if weakens && !rule.Off("P2") {
+		if weakens {
 			continue
 		}
 		mib := disks.UsableMiB(layout, domain)
@@ -339,6 +338,6 @@ func (c *Move) borrows(s *State, v *Volume, planned *Migration) (disks raid.Disk
 
 // Competes reports whether the volume with this Choice could use space that another one occupies.
 func (c *Choice) Competes(s *State, other *Volume) bool {
-	return !c.Class.Binds() || c.Class.Name == other.Choice.Class.Name || rule.Off("P6_RECLAIM") ||
+	return !c.Class.Binds() || c.Class.Name == other.Choice.Class.Name ||
 		len(c.Within(s, other.Data.Disks(), Suitable)) > 0
 }

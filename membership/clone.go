@@ -10,7 +10,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // MaxAncestors limits chains of clones. Each ancestor adds a network hop to inherited reads, and a
@@ -197,7 +196,7 @@ func (c *Clone) apply(s *State, h Header) Result {
 	switch {
 	case err != nil:
 		return Result{Err: err}
-	case c.ID != s.NextVolume && !rule.Off("PARENT_LATE"):
+	case c.ID != s.NextVolume:
 		return void("clone %q: %w", c.Volume.Name, errStale)
 	case h.By != parent.Data.Owner || !s.OwnerLives(parent.Data):
 		return void("volume %q: cloned by node %d: %w", parent.Name, h.By, ErrNotOwner)
@@ -217,7 +216,7 @@ func (c *Clone) create(s *State) Result {
 	case c.Volume.SizeBytes < c.Origin.SizeBytes:
 		return void("a clone cannot be smaller than its snapshot; choose at least %s (%d bytes): %w",
 			humanize.IBytes(c.Origin.SizeBytes), c.Origin.SizeBytes, ErrInvalid)
-	case len(Ancestors(s.Volumes, parent)) >= MaxAncestors && !rule.Off("PARENT_DEPTH"):
+	case len(Ancestors(s.Volumes, parent)) >= MaxAncestors:
 		return void("a clone of volume %q would have %w, the limit is %d; flatten that volume first: "+
 			"clade volume flatten %s", parent.Name, ErrTooDeep, MaxAncestors, s.Address(parent.Slot))
 	}

@@ -7,7 +7,6 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // NodeInfo is what a node reports about itself when it joins, and at each start.
@@ -153,7 +152,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 			return Result{Err: err}
 		}
 		s.Credentials.Invites = slices.DeleteFunc(slices.Clone(s.Credentials.Invites),
-			func(i Invite) bool { return i.Secret == c.Secret && !i.Reusable && !rule.Off("TOKEN_TWICE") })
+			func(i Invite) bool { return i.Secret == c.Secret && !i.Reusable })
 	}
 	id := s.NextNode
 	s.NextNode++
@@ -262,11 +261,11 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	switch {
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
-	case n.Successor != 0 && !rule.Off("REPLACE_BOOT"):
+	case n.Successor != 0:
 		return void("node %d was replaced by node %d: %w", n.ID, n.Successor, ErrNotFound)
 	case n.Term != c.Term:
 		return Result{Node: n.ID, Term: n.Term, Err: fmt.Errorf("node %q is at term %d, not %d: %w", n.Name, n.Term, c.Term, ErrTerm)}
-	case n.Held && !c.Proof && !rule.Off("BOOT_NO_PROOF"):
+	case n.Held && !c.Proof:
 		return Result{Node: n.ID, Term: n.Term, Err: fmt.Errorf("node %q, term %d: %w and there is no proof that its holder died", n.Name, n.Term, ErrHeld)}
 	case c.Info.MaxFeature < s.FeatureLevel:
 		return void("the cluster runs at %w %d, the binary of node %q supports only %d",
@@ -281,9 +280,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	if n.Term == 0 && s.Defaults.AwaitedNodes > 0 {
 		s.Defaults.AwaitedNodes--
 	}
-	if !c.Proof || !rule.Off("C3") {
-		n.Term++
-	}
+	n.Term++
 	n.Held = true
 	n.Addr, n.Host, n.MaxFeature, n.SANPaths = c.Info.Addr, c.Info.Host, c.Info.MaxFeature, c.Info.SANPaths
 	n.ClockMark = 0 // its host may have rebooted, which restarts the clock
@@ -295,14 +292,13 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 // addressHolder returns the node that prevents n from starting at its address, or nil (A.10). A
 // node without a term may have moved too, and can say so only when it starts.
 func (c *NodeBoot) addressHolder(s *State, n *Node) *Node {
-	swaps := s.Has(CapAddressSwap) && !rule.Off("ADDRESS_SWAP")
-	if swaps && n.Addr == c.Info.Addr && !rule.Off("ADDRESS_KEPT") {
+	swaps := s.Has(CapAddressSwap)
+	if swaps && n.Addr == c.Info.Addr {
 		return nil
 	}
 	for i := range s.Nodes {
 		o := &s.Nodes[i]
-		running := o.Held && !rule.Off("ADDRESS_HELD")
-		if o.ID != n.ID && o.Addr == c.Info.Addr && (running || !swaps) {
+		if o.ID != n.ID && o.Addr == c.Info.Addr && (o.Held || !swaps) {
 			return o
 		}
 	}

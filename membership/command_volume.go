@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Delete deletes a volume. It has Takeover's guard, so that no former owner can still serve the volume from its cache (B: C29).
@@ -26,10 +25,10 @@ func (c *Delete) apply(s *State, h Header) Result {
 	if c.Ver != v.Data.Ver {
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
 	}
-	if s.OwnerLives(v.Data) && !rule.Off("DELETE_LIVE") {
+	if s.OwnerLives(v.Data) {
 		return void("volume %q is served by node %d: %w; release it first", v.Name, v.Data.Owner, ErrOwned)
 	}
-	if err := c.CheckClones(s); err != nil && !rule.Off("PARENT_DELETE") {
+	if err := c.CheckClones(s); err != nil {
 		return Result{Err: err}
 	}
 	if err := c.CheckGroups(s); err != nil {
@@ -77,7 +76,7 @@ func (c *Takeover) apply(s *State, h Header) Result {
 		return void("node %q is at term %d (held: %t), not %d: %w", n.Name, n.Term, n.Held, c.Term, ErrTerm)
 	case v.Resting():
 		return void("volume %q is switched off: %w", v.Name, ErrInUse)
-	case s.OwnerLives(v.Data) && !rule.Off("TAKEOVER_LIVE"):
+	case s.OwnerLives(v.Data):
 		return void("volume %q is served by node %d: %w", v.Name, v.Data.Owner, ErrOwned)
 	}
 	w := *v
@@ -125,11 +124,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 	if !s.Has(c.needs()) {
 		return void("volume %q: %s: %w", v.Name, c.Kind, ErrFeature)
 	}
-	cmd := c.VolumeCommand
-	if cmd.Kind == raid.CmdStale && rule.Off("STALE_NO_CAS") || cmd.Kind == raid.CmdInSync && rule.Off("INSYNC_NO_CAS") {
-		cmd.Epoch, cmd.Ver = v.Data.Epoch, v.Data.Ver
-	}
-	d, err := v.Data.Apply(cmd)
+	d, err := v.Data.Apply(c.VolumeCommand)
 	if err != nil {
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q, epoch %d: %s: %w", v.Name, c.Epoch, c.Kind, err)}
 	}

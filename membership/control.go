@@ -6,7 +6,6 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Bounds of the table of recent control requests (B: C20).
@@ -61,7 +60,7 @@ func (c *Control) apply(s *State, h Header) Result {
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: control request by node %d: %w", v.Name, h.By, ErrNotOwner)}
 	case !v.Data.Active:
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: %w", v.Name, raid.ErrNotActive)}
-	case !byOperator(c.Req) && !v.Access.Admits(c.Req.Src) && !rule.Off("DETACH_CONTROL"): // it was detached while its request was on the way
+	case !byOperator(c.Req) && !v.Access.Admits(c.Req.Src): // it was detached while its request was on the way
 		return Result{Volume: c.Vol, Control: &ControlOutcome{Silent: true}}
 	}
 	if len(s.Dedupe) > 0 && s.TimeMs-s.Dedupe[0].AtMs >= dedupeLifeMs { // the oldest is the first
@@ -76,13 +75,10 @@ func (c *Control) apply(s *State, h Header) Result {
 		if d.Vol == c.Vol {
 			here++
 		}
-		if mine++; !rule.Off("C20") && d.Vol == c.Vol && d.Tag == c.Req.Tag && d.Digest == c.Req.Digest {
+		if mine++; d.Vol == c.Vol && d.Tag == c.Req.Tag && d.Digest == c.Req.Digest {
 			out := repeated(v.Control, c.Req, d)
 			return Result{Volume: c.Vol, Control: &out}
 		}
-	}
-	if rule.Off("C20_QUOTA") {
-		mine = 0
 	}
 	if byOperator(c.Req) {
 		mine = 0 // operators are few, and responsible for their own scripts
@@ -118,7 +114,7 @@ func (s *State) remembers(mine, here int) bool {
 // force. So it gets no answer until the entry has expired. Operators' requests have unique keys, and are told how exactly that request ended.
 func repeated(now aoe.Control, req aoe.ControlRequest, d *Dedupe) ControlOutcome {
 	out := ControlOutcome{Repeated: true, Result: d.Result}
-	if !d.Result.OK() || byOperator(req) || rule.Off("WON_FOR_EVER") {
+	if !d.Result.OK() || byOperator(req) {
 		return out
 	}
 	holds := true

@@ -1,9 +1,6 @@
 package membership
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // DefaultLayout returns the layout that a new volume gets in a cluster with n failure domains. It
 // leaves a domain out where that tolerates as many failures, so that a rebuild has a destination.
@@ -27,7 +24,7 @@ func DefaultLayout(n int) raid.Layout {
 func (s Space) RackLayout(domain FailureDomain) (raid.Layout, bool) {
 	usual := DefaultLayout(domain.Kind().Count(s))
 	for _, l := range []raid.Layout{usual, {K: 3, M: 2}, {K: 2, M: 1}, {K: 2, M: 2}, {K: 1, M: 1}} {
-		if s.LeastPerRack(domain, l.Width()) <= l.M && !rule.Off("P12") {
+		if s.LeastPerRack(domain, l.Width()) <= l.M {
 			return l, true
 		}
 	}

@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // DivergenceKey is the key under which a node stores a Divergence beside its Raft log.
@@ -52,7 +50,7 @@ func (h History) SurelyWentBack(o History) bool {
 // startsAfter reports whether the history with mark m stood still while the other one reached mark
 // o. Indexes cannot tell that: restored nodes may first commit old entries that the others dropped.
 func (m Mark) startsAfter(o Mark) bool {
-	return m.AfterMs <= o.WallMs && o.WallMs < m.WallMs && !rule.Off("HISTORY_TAIL")
+	return m.AfterMs <= o.WallMs && o.WallMs < m.WallMs
 }
 
 // NewDivergence returns the evidence that two diverged sides give.

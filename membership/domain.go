@@ -6,7 +6,6 @@ import (
 
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A volume's failure domain is a guarantee about all its extents: no two shards of an extent are in
@@ -34,7 +33,7 @@ func (d FailureDomain) of(s *State, n raid.NodeID) raid.NodeID {
 	if d == DomainRack {
 		return Racks(s.Nodes).Of(n)
 	}
-	if d == DomainMachine && !rule.Off("N1") {
+	if d == DomainMachine {
 		return Machines(s.Nodes).Of(n)
 	}
 	return n
@@ -47,7 +46,7 @@ func (d FailureDomain) Joins(s *State, a, b raid.NodeID) bool {
 		return false
 	case d == DomainRack && a != b:
 		return s.Node(a).InRackOf(s.Node(b))
-	case d == DomainMachine && a != b && !rule.Off("N1"):
+	case d == DomainMachine && a != b:
 		return s.Node(a).Beside(s.Node(b))
 	}
 	return a == b

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // errStale says that an ExportSnapshot was built for an older state. The owner proposes it again.
@@ -79,7 +78,7 @@ func (c *ExportSnapshot) check(s *State) error {
 	switch {
 	case err != nil:
 		return err
-	case c.ID != s.NextVolume && !rule.Off("SHOW_LATE"):
+	case c.ID != s.NextVolume:
 		return fmt.Errorf("snapshot %q: %w", c.Name, errStale)
 	case CheckSlot(int(c.Slot)) != nil:
 		return CheckSlot(int(c.Slot))

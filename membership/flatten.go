@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Flatten tells a clone's owners to copy its inherited blocks, or to discard the copies again.
@@ -70,7 +69,7 @@ func (c *Flattened) apply(s *State, _ Header) Result {
 // still inherit blocks, so the origin is pinned until the owner proposes Flattened again.
 func (s *State) originForRewind(v *Volume) *Origin {
 	flattened := v.Origin != nil && !v.Origin.Pins()
-	if !flattened || s.Volume(v.Origin.Parent) == nil || !s.Has(CapRewindPins) || rule.Off("REWIND_PINS") {
+	if !flattened || s.Volume(v.Origin.Parent) == nil || !s.Has(CapRewindPins) {
 		return v.Origin
 	}
 	o := *v.Origin

@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Force declares disks of a volume permanently lost, so that the volume continues without them
@@ -43,7 +42,7 @@ func (c *Force) apply(s *State, h Header) Result {
 		return Result{Err: err}
 	case c.Ver != v.Data.Ver:
 		return void("volume %q is at version %d, not %d: %w", v.Name, v.Data.Ver, c.Ver, raid.ErrVersion)
-	case c.OldData && len(c.Rewind) == 0 && v.Pool != nil && !rule.Off("POOL_OLD_DATA"):
+	case c.OldData && len(c.Rewind) == 0 && v.Pool != nil:
 		// an old map block may point to blocks that now hold other data
 		return void("volume %q is thin, or has had snapshots, so it cannot continue with old data; "+
 			"leave out --old-data: %w", v.Name, ErrInvalid)
@@ -79,7 +78,7 @@ func (c *Force) apply(s *State, h Header) Result {
 // the lost disks there may be no owner, and an operator has declared them gone.
 func (v *Volume) rescued(works raid.DiskSet) *Volume {
 	d := v.Data
-	if !d.Full() || v.Frozen() || d.EveryExtentKeeps(v.Whole().And(works)) || rule.Off("FORCE_TWINS") {
+	if !d.Full() || v.Frozen() || d.EveryExtentKeeps(v.Whole().And(works)) {
 		return nil
 	}
 	w := *v

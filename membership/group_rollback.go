@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Restoration is a rollback of a group that has been decided, and has not finished. It needs no
@@ -75,7 +74,7 @@ func (c *GroupRollback) apply(s *State, _ Header) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if c.Version != checked.Version && !rule.Off("G12_LATE") {
+	if c.Version != checked.Version {
 		return void("group %s has changed since it was checked: %w", checked.Name, errStale)
 	}
 	g := *checked
@@ -183,9 +182,6 @@ func (c *GroupClone) apply(s *State, h Header) Result {
 	}
 	after := s.Clone()
 	state := Linked
-	if rule.Off("G14") {
-		after = s
-	}
 	if c.Flatten {
 		state = Flattening
 	}

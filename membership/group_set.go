@@ -10,7 +10,6 @@ import (
 	"strings"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A set is one snapshot of each of several volumes, taken with write-order consistency. Its members
@@ -206,7 +205,7 @@ type SetNumbers struct {
 func (t *Groups) Forgotten(id SetID) bool {
 	n := id.number()
 	skipped := slices.ContainsFunc(t.Skipped, func(r SetNumbers) bool { return r.First <= n && n <= r.Last })
-	return (n > t.LastSet || skipped) && !rule.Off("G9")
+	return n > t.LastSet || skipped
 }
 
 // DetachedMember is a volume that was removed from its group while it was pending in a rollback.
@@ -280,7 +279,7 @@ func (t *Groups) Expendable(x *Set, pins SetPins) bool {
 func (p SetPins) Refusal(s *State, x *Set) error {
 	v := p[x.ID]
 	switch {
-	case v == nil || x.Kind.Internal() || rule.Off("G11_PINNED"):
+	case v == nil || x.Kind.Internal():
 		return nil
 	case v.ExportOf(x.SnapshotID(v.ID())) != nil:
 		return fmt.Errorf("group snapshot %q is %w: its snapshot of volume %s is exported; unexport that first",
@@ -340,7 +339,7 @@ func (c *SetBegin) Check(s *State) ([]raid.VolumeID, error) {
 		if err := t.Of(vol).Busy(); err != nil {
 			return nil, err
 		}
-		if t.taking(vol) && !rule.Off("G7") {
+		if t.taking(vol) {
 			return nil, fmt.Errorf("volume %q is %w", s.Volume(vol).Name, ErrTaking)
 		}
 	}
@@ -410,7 +409,7 @@ func (c *SetCommit) apply(s *State, _ Header) Result {
 	for i, sealed := range c.Members {
 		// A later owner knows nothing of the hold, and may have acknowledged writes during it.
 		v := s.Volume(x.Members[i].Vol)
-		if v == nil || (v.Data.Epoch != sealed.Epoch && !rule.Off("G4")) {
+		if v == nil || v.Data.Epoch != sealed.Epoch {
 			return void("volume %s has changed its owner: %w", s.VolumeName(x.Members[i].Vol), errStale)
 		}
 		x.Members[i].SizeBytes = sealed.SizeBytes

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A volume grows in two steps, so that no disk has to find out by itself that a shard is missing (B: C27). Grow plans the new extents. Every disk
@@ -70,7 +69,7 @@ func (v *Volume) Waits() raid.DiskSet {
 // one that has missed everything.
 func (v *Volume) Grows() bool {
 	g := v.Growth
-	if g == nil || v.Data.Unsure && !rule.Off("GROW_UNSURE") || len(v.Waits()) > 0 && !rule.Off("C27_GROW") {
+	if g == nil || v.Data.Unsure || len(v.Waits()) > 0 {
 		return false
 	}
 	return v.GrowsOn(g.Disks)
@@ -110,7 +109,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 			v.dropParts(d)
 		}
 	}
-	if !v.Grows() || s.Has(CapRecovery) && !v.GrowsOn(s.Working()) && !rule.Off("GROW_MISSING") {
+	if !v.Grows() || (s.Has(CapRecovery) && !v.GrowsOn(s.Working())) {
 		return d
 	}
 	v.takeIn(d, came)
@@ -126,7 +125,7 @@ func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 		if m := d.Member(disk); m == nil {
 			d.Members = append(d.Members, raid.Member{Disk: disk, InSync: true, Came: came})
 			slices.SortFunc(d.Members, byDisk)
-		} else if !g.Made.Has(disk) && g.Mapped && came != 0 && !rule.Off("LATE") {
+		} else if !g.Made.Has(disk) && g.Mapped && came != 0 {
 			late = append(late, disk)
 		} else if !g.Made.Has(disk) {
 			m.Stale = 0
@@ -156,7 +155,7 @@ func (v *Volume) growing(s *State, sizeBytes uint64, extents []raid.Extent, mapp
 	}
 	w.Growth = &Growth{SizeBytes: sizeBytes, Gen: w.Data.Ver, Extents: extents, Disks: disksOf(extents), Mapped: mapped}
 	w.Choice.borrow(s, v, w.Growth.Disks)
-	if mapped && !rule.Off("POOL_UNCOPIED") {
+	if mapped {
 		w.Growth.Index = s.Applied
 	}
 	return &w

@@ -4,8 +4,6 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // History identifies the sequence of commands that led to a state. If a majority of the voters is
@@ -55,11 +53,8 @@ func (h History) extend(index uint64, data []byte, header Header, b Body) Histor
 	chain = binary.BigEndian.AppendUint64(chain, index)
 	sum := sha256.Sum256(append(chain, data...))
 	h.Last = Position{Index: index, Digest: binary.BigEndian.Uint64(sum[:]), WallMs: header.WallMs}
-	if rule.Off("HISTORY_DIGEST") {
-		h.Last.Digest = 0
-	}
 	_, revokes := b.(*NodeRevoke)
-	elected := index != before.Index+1 && !rule.Off("HISTORY_MARKS")
+	elected := index != before.Index+1
 	if elected || revokes || len(h.Marks) == 0 {
 		h.Marks = append(slices.Clip(h.Marks), Mark{Position: h.Last, After: before.Index, AfterMs: before.WallMs})
 	}

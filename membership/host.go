@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"clade/aoe"
-	"clade/raid/rule"
 )
 
 // Limits of the table of hosts.
@@ -188,7 +187,7 @@ func (c *HostAdd) apply(s *State, _ Header) Result {
 	case was != nil && !c.Replace:
 		return void("host name %q is %w, with %s; to change its addresses: --replace", c.Name,
 			ErrExists, cmp.Or(macsText(was.MACs), was.NVMe.NQN))
-	case was != nil && c.Seen != 0 && was.LoginIndex > c.Seen && !rule.Off("LOGIN_LATE"):
+	case was != nil && c.Seen != 0 && was.LoginIndex > c.Seen:
 		return void("host name %q is %w, and its login has changed meanwhile; repeat the command", c.Name, ErrExists)
 	}
 	for _, m := range h.MACs {

@@ -4,8 +4,6 @@ import (
 	"crypto/ed25519"
 	"crypto/sha256"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // KeyLedger lists every key that members have had, oldest first. Each member signs the list as it
@@ -48,7 +46,7 @@ func (l KeyLedger) Statement() []byte {
 
 // Retired reports whether a key was a member's until a removal, replacement, block or rekey.
 func (s *State) Retired(key PublicKey) bool {
-	return s.KeyOwner(key) == 0 && s.Credentials.Ledger.Index(key) >= 0 && !rule.Off("LEDGER_RETIRED")
+	return s.KeyOwner(key) == 0 && s.Credentials.Ledger.Index(key) >= 0
 }
 
 // Vouched reports whether a key is a member's, or another node's ledger has a chain of signatures
@@ -63,7 +61,7 @@ func (s *State) Vouched(key PublicKey, l KeyLedger) bool {
 		if !trusted || k.Signed <= signed || k.Signed > len(l) {
 			continue
 		}
-		if !ed25519.Verify(k.Public[:], l[:k.Signed].Statement(), k.Signature) && !rule.Off("LEDGER_SIGNED") {
+		if !ed25519.Verify(k.Public[:], l[:k.Signed].Statement(), k.Signature) {
 			return false
 		}
 		signed = k.Signed

@@ -6,7 +6,6 @@ import (
 
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A volume changes its layout in one migration, whose destinations are all the shards of the new
@@ -48,7 +47,7 @@ func (v *Volume) KeepsNewLayout() bool {
 // layoutReady reports whether the cutover waits only for the destination shards. It must also wait
 // for a growth, whose planned extents have the old layout (T19).
 func (v *Volume) layoutReady() bool {
-	return v.KeepsNewLayout() && (v.Growth == nil || rule.Off("T19"))
+	return v.KeepsNewLayout() && v.Growth == nil
 }
 
 // Follows reports whether a planned layout migration matches the destination shards of d: it is the

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // The shards of a volume migrate in batches, so that only a few of them at a time need space for a
@@ -219,9 +218,6 @@ func (m ShardMove) Check(s *State, v *Volume) (position int, err error) {
 // apart returns an error if the migrated shard would share a disk or a failure domain with another
 // shard of its extent.
 func (m ShardMove) apart(s *State, v *Volume, node raid.NodeID) error {
-	if rule.Off("TWIN_APART") {
-		return nil
-	}
 	for _, p := range v.Data.Extents[m.Extent].Shards {
 		if p.Disk == m.To {
 			return fmt.Errorf("disk %d has another shard of it: %w", p.Disk, ErrInUse)
@@ -244,7 +240,7 @@ func (v *Volume) Frozen() bool {
 // Destinations returns the volume's destination shards, including planned ones. They take space,
 // and their disks count as used.
 func (v *Volume) Destinations() []raid.DestShard {
-	if v.Planned == nil || rule.Off("TWIN_USES") {
+	if v.Planned == nil {
 		return v.Data.Dests
 	}
 	if len(v.Data.Dests) == 0 { // a new layout has thousands, and callers ask for each disk
@@ -286,7 +282,7 @@ func (v *Volume) migrationStarts(s *State) bool {
 // hands the volume off to itself.
 func (v *Volume) ReadyForCutover(s *State) bool {
 	d := v.Data
-	copied := d.Full() || rule.Off("SWAP_EARLY")
+	copied := d.Full()
 	if !copied || len(d.Dests) == 0 || d.Swapped || v.Dropped || v.Frozen() {
 		return false
 	}
@@ -321,7 +317,7 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 		v.undoCutover(d)
 		return
 	}
-	if (handed || rule.Off("SWAP_TAKEOVER")) && v.ReadyForCutover(s) {
+	if handed && v.ReadyForCutover(s) {
 		d.Exchange()
 		return
 	}
@@ -344,17 +340,15 @@ func (v *Volume) advanceMigration(s *State, d *raid.Volume, handed bool) {
 
 // undoCutover restores the source shards after a cutover whose epoch never became active.
 func (v *Volume) undoCutover(d *raid.Volume) {
-	if !rule.Off("SWAP_STAYS") {
-		d.Exchange()
-		v.Retries = min(v.Retries, 1<<7) + 1
-	}
+	d.Exchange()
+	v.Retries = min(v.Retries, 1<<7) + 1
 }
 
 // undoOrphanedCutovers undoes the cutovers whose owner's term ended before they became active. The
 // leader uses the shards' locations to decide which node can serve a volume.
 func (s *State) undoOrphanedCutovers() {
 	for _, v := range slices.Clone(s.Volumes) {
-		if !v.Data.Swapped || s.OwnerLives(v.Data) || rule.Off("SWAP_ORPHANED") {
+		if !v.Data.Swapped || s.OwnerLives(v.Data) {
 			continue
 		}
 		w := *v

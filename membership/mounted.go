@@ -6,8 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // An orchestrator mounts the join secret and an admin token as files, and every node installs what
@@ -40,7 +38,7 @@ func (f Fingerprints) with(h Hash) Fingerprints {
 }
 
 func (f Fingerprints) admit(h Hash) error {
-	if f.has(h) && !rule.Off("MOUNT_ONCE") {
+	if f.has(h) {
 		return ErrRetired
 	}
 	if len(f) >= MaxFingerprints {
@@ -82,7 +80,7 @@ func (c *MountJoinSecret) Due(have *Credentials) (bool, error) {
 	if now := have.JoinSecret(); now.Secret == c.Secret && now.UntilMs != 0 {
 		return false, nil
 	}
-	if len(have.JoinSecrets) == 0 && !rule.Off("MOUNT_HISTORY") {
+	if len(have.JoinSecrets) == 0 {
 		return false, fmt.Errorf("%w: the cluster has no record of its earlier join secrets; "+
 			"to set this one: clade node invite --secret-file FILE", ErrInvalid)
 	}
@@ -166,7 +164,7 @@ func (*MountedTokenUsed) needs() Capability { return CapMounted }
 // Due implements Mount.
 func (c *MountedTokenUsed) Due(have *Credentials) (bool, error) {
 	current := slices.ContainsFunc(have.Tokens, func(t Token) bool {
-		return t.Name == MountedToken && (bytes.Equal(t.Hash, c.Hash[:]) || rule.Off("MOUNT_USED"))
+		return t.Name == MountedToken && bytes.Equal(t.Hash, c.Hash[:])
 	})
 	return current && slices.ContainsFunc(have.Tokens, tokenNamed(PreviousToken)), nil
 }

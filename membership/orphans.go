@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Before a recovery, the cluster may have created or grown volumes that only missing disks know
@@ -74,13 +73,11 @@ func (v *Volume) skipGrowths(old *raid.Volume, found raid.Found) {
 	known := old.Epoch
 	// A later epoch may have become active after a cutover. Then only the destination disks have
 	// its writes.
-	if old.Full() && !rule.Off("TWINS_SERVED") {
+	if old.Full() {
 		known = old.LastActive
 	}
-	if !rule.Off("REFOUND_GROWTH") {
-		v.Unknown = append(slices.Clip(v.Unknown),
-			UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: known})
-	}
+	v.Unknown = append(slices.Clip(v.Unknown),
+		UnknownGrowth{From: max(old.Ver, found.Gen) + 1, End: v.Data.Ver + 1, Epoch: known})
 }
 
 // Former returns the end of the skipped range that contains the generation of a disk's newest
@@ -125,8 +122,7 @@ func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 func (v *Volume) Stray(d raid.DiskID, h *raid.Holding) bool {
 	n := len(v.Unknown)
 	if n == 0 || v.Data.Member(d) != nil || h.Start == 0 || h.Gen == 0 || h.Start > v.Data.Epoch ||
-		h.Gen >= v.Unknown[n-1].End ||
-		rule.Off("STRAY_GROWTH") {
+		h.Gen >= v.Unknown[n-1].End {
 		return false
 	}
 	first := slices.IndexFunc(v.Unknown, func(u UnknownGrowth) bool { return h.Gen < u.End })

@@ -6,7 +6,6 @@ import (
 
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Parity can be added to a volume online. The first parity shards of a row do not depend on how
@@ -145,11 +144,9 @@ func (r *Migration) addParity(d *raid.Volume, came raid.Epoch) {
 		x.Shards = append(slices.Clip(x.Shards), t.Placement)
 	}
 	for _, disk := range r.Disks() {
-		d.Members = append(d.Members, raid.Member{Disk: disk, InSync: rule.Off("PARITY_IN_SYNC"), Came: came})
+		d.Members = append(d.Members, raid.Member{Disk: disk, Came: came})
 	}
 	slices.SortFunc(d.Members, byDisk)
 	d.Extents, d.Unrotated, d.Layout.M = extents, d.Unrotated+r.Parity-d.Layout.M, r.Parity
-	if !rule.Off("PARITY_UNTOLD") { // as after a cutover: an older state must not serve the volume
-		d.Moved = r.Gen
-	}
+	d.Moved = r.Gen // as after a cutover: an older state must not serve the volume
 }

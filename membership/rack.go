@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A rack is any group of machines that can fail together: a cabinet, a room, a power feed. It
@@ -169,7 +168,7 @@ func (n *Node) acceptRacks(s *State) {
 	for _, id := range Machines(s.Nodes).With(n.ID) {
 		disks = disks.Union(s.DisksOf(id))
 	}
-	if len(disks) == 0 || rule.Off("P11_RELABEL") {
+	if len(disks) == 0 {
 		return
 	}
 	space := s.Space()
@@ -215,9 +214,6 @@ func (c *NodeJoin) checkRack(s *State) error {
 // recovered returns the rack of a node that takes part in a recovery, given the nodes of the lost
 // cluster and the nodes that its disks were on. The node has a new id, and may have a new name.
 func (r Racks) recovered(n *RecoveryNode, disksWereOn []raid.NodeID) string {
-	if rule.Off("P14_RECOVER") {
-		return ""
-	}
 	for i := range r {
 		if r[i].Name == n.Name {
 			return r[i].Rack

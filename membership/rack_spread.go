@@ -6,7 +6,6 @@ import (
 
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A layout may have more shards than there are racks, so DomainRack cannot always apply. Every
@@ -16,7 +15,7 @@ import (
 
 // rackLimits returns the limits on the shards of an extent per rack that a placement tries in turn.
 func (r Racks) rackLimits(d FailureDomain, width int) (limits []int) {
-	if !r.Named() || rule.Off("P11") {
+	if !r.Named() {
 		return nil
 	}
 	for n := 1; n < width && (d != DomainRack || n == 1); n++ {
@@ -76,7 +75,7 @@ func (r Racks) spreadOverRacks(s *State, v *Volume) {
 // lack the space, it is not: naming racks must not make a creation fail that would have succeeded.
 func (c *Create) prefersRacks(s *State, nodes []raid.NodeID) bool {
 	width := c.Layout.Width()
-	if width < 2 || Racks(s.Nodes).CountNamed(nodes) < width || rule.Off("P10") {
+	if width < 2 || Racks(s.Nodes).CountNamed(nodes) < width {
 		return false
 	}
 	trial := *c

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A volume must not silently stop tolerating the failure of a rack. So a new machine gets no shards
@@ -22,7 +21,7 @@ func (r Racks) several() bool {
 // askForRack keeps shards off a new or recovered node, if it may be in any of the racks.
 func (n *Node) askForRack(s *State) {
 	n.NeedsRack = s.Has(CapRackTolerance) && n.Rack == "" && !n.Witness && Racks(s.Nodes).several() &&
-		!n.machineInUse(s) && !rule.Off("RACK_UNKNOWN")
+		!n.machineInUse(s)
 }
 
 // machineInUse reports whether the node's machine holds shards.

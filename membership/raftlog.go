@@ -10,7 +10,6 @@ import (
 	"google.golang.org/protobuf/proto"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Log is the content of a node's Raft log, for recovering a cluster that has lost the majority of
@@ -68,11 +67,11 @@ func (l *Log) holds(index, term uint64) bool {
 // metadata backup contains only committed state, so it is a valid snapshot. The node has also
 // forgotten its votes, so it votes for no other node in the terms that the backup knows.
 func (l *Log) CatchUp(c *Backup, self raid.NodeID) (*raftpb.Snapshot, *raftpb.HardState) {
-	if l.holds(c.Index, c.Term) || raft.IsEmptySnap(l.Snapshot) || len(c.Voters) == 0 || rule.Off("BACKUP_FORGETS") {
+	if l.holds(c.Index, c.Term) || raft.IsEmptySnap(l.Snapshot) || len(c.Voters) == 0 {
 		return nil, nil
 	}
 	own := l.committedState()
-	if own != nil && own.State.History().Diverges(c.State.History()) && !rule.Off("HISTORY_CATCH_UP") {
+	if own != nil && own.State.History().Diverges(c.State.History()) {
 		return nil, nil // the disk is refused when it is opened
 	}
 	hard := &raftpb.HardState{Term: new(l.hard.GetTerm()), Vote: new(l.hard.GetVote()),
@@ -103,7 +102,7 @@ func (l *Log) finalState(committed uint64) (*Backup, error) {
 		if e.GetType() != raftpb.EntryNormal || len(e.GetData()) == 0 {
 			continue
 		}
-		if _, b, err := Decode(e.GetData()); err == nil && e.GetIndex() > committed && !rule.Off("RECOVER_DELETES") {
+		if _, b, err := Decode(e.GetData()); err == nil && e.GetIndex() > committed {
 			if _, deletes := b.(*Delete); deletes {
 				continue
 			}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Recovery is the input of a cluster's recovery, besides its metadata.
@@ -111,9 +110,6 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	}
 	out.Nodes = nil
 	out.Recoveries.Floors = nil // Fates has reported the volumes that are below theirs
-	if rule.Off("REFOUND_NODES") {
-		out.NextNode = 1
-	}
 	for i, n := range f.Nodes { // with new ids, because terms and votes of the old ones may be in flight
 		out.Nodes = append(out.Nodes, newNode(out.NextNode, n.Name, n.Key, n.Witness, n.Info))
 		out.Nodes[i].Public, out.Nodes[i].Rack = n.Public, Racks(s.Nodes).recovered(&n, f.formerNodes(s, i))
@@ -130,9 +126,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	}
 	out.Voters = Voters{Cur: []raid.NodeID{out.Nodes[0].ID}, LV: s.Voters.LV + 1}
 	out.recoverDisks(f, f.listedDisks(s))
-	if !rule.Off("REFOUND_VOLUMES") {
-		out.skipVolumes(s, f)
-	}
+	out.skipVolumes(s, f)
 	for i, v := range out.Volumes {
 		w := *v
 		found, _ := f.observed(s, v.ID())
@@ -199,7 +193,7 @@ func (s *State) ancestorsWith(f *Recovery) []UUID {
 	out := slices.Clone(s.Recoveries.Ancestors)
 	for _, d := range f.Disks {
 		if s.DiskUUID(d.UUID) != nil && d.Cluster != (UUID{}) && d.Cluster != s.Cluster &&
-			!slices.Contains(out, d.Cluster) && !rule.Off("RECOVER_LABELS") {
+			!slices.Contains(out, d.Cluster) {
 			out = append(out, d.Cluster)
 		}
 	}
@@ -216,7 +210,7 @@ func (s *State) recoverDisks(f *Recovery, named raid.DiskSet) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
 		x := f.disk(d.UUID)
-		if x != nil && !rule.Off("RECOVER_LABELS") {
+		if x != nil {
 			d.AttachGen = max(d.AttachGen, x.Gen)
 		}
 		d.AttachGen++
@@ -306,7 +300,7 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 	case !d.EveryExtentKeeps(in.And(whole).Minus(outdated)):
 		out.Loss = LossData
 		out.Found, out.Missing = whole.Minus(outdated), out.Missing.Union(outdated)
-	case len(out.Missing) > 0 && d.MayGoOn(out.Missing) && !rule.Off("RECOVER_ALONE"):
+	case len(out.Missing) > 0 && d.MayGoOn(out.Missing):
 		out.Loss = LossNewer
 	case d.Forked() || s.Floor(d.ID).AboveList(found.InSyncList):
 		out.Loss = LossNewer
@@ -317,7 +311,7 @@ func (s *State) fate(v *Volume, f *Recovery) Fate {
 			// otherwise they are empty parts of its pool
 			out.Loss = LossGrowth
 		}
-	case found.InSyncList != nil && len(found.InSyncList.In.Minus(d.Disks())) > 0 && !rule.Off("RECOVER_GROWN"):
+	case found.InSyncList != nil && len(found.InSyncList.In.Minus(d.Disks())) > 0:
 		// it has grown onto those disks
 		out.Loss = LossGrowth
 	case found.Gen > d.Ver && (found.InSyncList == nil || found.InSyncList.Epoch > d.Epoch): // a growth begins an epoch

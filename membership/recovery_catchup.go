@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // The state from which a cluster is recovered may know a growth only as planned, although it was
@@ -28,7 +27,7 @@ func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 		}
 		w := *v
 		w.Data = v.Data.Clone()
-		if v.ShrinkStage() >= ShrinkEmpty && !rule.Off("REFOUND_SHRUNK") { // disks may have deleted them
+		if v.ShrinkStage() >= ShrinkEmpty { // disks may have deleted them
 			w.dropParts(w.Data)
 		}
 		if v.Planned != nil || len(v.Data.Dests) > 0 {
@@ -36,13 +35,11 @@ func (f *Recovery) catchUp(s *State) (out *State, forced []raid.VolumeID) {
 			w.catchUpMigration(found.InSyncList)
 		}
 		if w.Growth == nil {
-		} else if f.growthCommitted(s, v) && !rule.Off("REFOUND_PLANNED") {
+		} else if f.growthCommitted(s, v) {
 			w.takeIn(w.Data, 0)
 		} else {
 			g := *v.Growth
-			if !rule.Off("REFOUND_MADE") {
-				g.Made = g.Made.Minus(v.comers())
-			}
+			g.Made = g.Made.Minus(v.comers())
 			w.Growth = &g
 		}
 		if f.dropCancelledMigration(s, &w) {
@@ -97,7 +94,7 @@ func (f *Recovery) listedDisks(s *State) (out raid.DiskSet) {
 // newest in-sync list, or nil. A migration that never started is forgotten.
 func (v *Volume) catchUpMigration(r *raid.InSyncList) {
 	d := v.Data // a clone
-	planned, told := v.Planned, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0 && !rule.Off("MOVED_SINCE")
+	planned, told := v.Planned, r != nil && r.Epoch > d.LastActive && r.Places.Extents > 0
 	v.Planned, v.Dropped, v.Retries = nil, false, 0
 	if d.Swapped { // a cutover was in progress
 		d.Exchange()
@@ -133,7 +130,7 @@ func (v *Volume) catchUpMigration(r *raid.InSyncList) {
 // That risks nothing unless the missing disks may have served the volume alone, and then the
 // operator has to accept LossNewer anyway.
 func (f *Recovery) dropCancelledMigration(s *State, v *Volume) (forced bool) {
-	if len(v.Data.Dests) == 0 || rule.Off("LAYOUT_CANCELLED") {
+	if len(v.Data.Dests) == 0 {
 		return false
 	}
 	found, whole := f.observed(s, v.ID())

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Discard says that some disks hold another history of some volumes. Epochs and seqs repeat between
@@ -128,7 +127,7 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 	}
 	old := restored.volume(v)
 	neverServed := w != nil && restored.neverServed(old, r.atFork)
-	adoptable := r.adopted(v) != nil && !rule.Off("KEEP_FALLBACK")
+	adoptable := r.adopted(v) != nil
 	seqsCompare := w != nil && !lostWrites(v, r.atFork) && !lostWrites(w, r.atFork)
 	otherUnchanged := seqsCompare && r.other.unchanged(w, r.atFork)
 	switch {
@@ -140,7 +139,7 @@ func (r *reunion) choose(v *Volume) (from *branch, shared bool, loss Loss) {
 			return r.other, false, LossOwnWrites
 		}
 		return r.other, false, lossUnless(otherUnchanged, LossReplaced)
-	case neverServed && (adoptable || original == r.kept) && !rule.Off("KEEP_SHARED"):
+	case neverServed && (adoptable || original == r.kept):
 		if row := original.volume(v); !original.holds(row, row.Whole()) {
 			return original, true, LossData
 		}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A cluster with two histories is recovered from the one that an operator keeps. This file sorts
@@ -110,7 +109,7 @@ func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) 
 	for _, x := range found {
 		// Nodes that were restored with their memory apply a few commands before their first mark.
 		// The original side's commands at those indexes may have raised floors.
-		restoredLog := x.Log != nil && (!x.history.Diverges(d.Restored.History) || rule.Off("KEEP_FORK_STATE"))
+		restoredLog := x.Log != nil && !x.history.Diverges(d.Restored.History)
 		if restoredLog && r.atFork == nil {
 			r.atFork = x.Log.stateAt(fork)
 		}
@@ -148,7 +147,7 @@ func branchOf(head *Source, sources []Source, f *Recovery, fork uint64) *branch 
 		if user == nil { // a metadata backup lags behind the data
 			user = newestSource(sources, func(x *Source) bool { return x.Machine == disk.Node })
 		}
-		if user == nil || !user.history.Diverges(head.history) || rule.Off("KEEP_SIDES") {
+		if user == nil || !user.history.Diverges(head.history) {
 			b.own = b.own.With(row.ID)
 		}
 	}
@@ -196,7 +195,7 @@ func (b *branch) ahead(v *Volume, d raid.DiskID) bool {
 func (b *branch) disguisedImages(v *Volume) (out raid.DiskSet) {
 	for _, m := range v.Data.Members {
 		x := b.found[m.Disk][v.ID()]
-		if x != nil && !x.Damaged && !b.own.Has(m.Disk) && x.started() < m.Since && !rule.Off("KEEP_DISGUISED") {
+		if x != nil && !x.Damaged && !b.own.Has(m.Disk) && x.started() < m.Since {
 			out = out.With(m.Disk)
 		}
 	}
@@ -245,10 +244,7 @@ func (b *branch) neverServed(v *Volume, atFork *Backup) bool {
 // fork. The disks alone cannot prove that, because they may have been restored again.
 func (b *branch) inactive(v *Volume, atFork *Backup) bool {
 	shared := volumeAt(atFork, v)
-	switch {
-	case rule.Off("KEEP_SERVED"):
-		return true
-	case shared == nil: // an active owner would have dropped the other history's disks
+	if shared == nil { // an active owner would have dropped the other history's disks
 		return !v.Whole().SubsetOf(b.own)
 	}
 	return shared.LastActive == v.Data.LastActive && shared.InSync().SubsetOf(v.Data.InSync())
@@ -272,6 +268,5 @@ func (b *branch) unchanged(v *Volume, atFork *Backup) bool {
 // That history may then lack writes from before the fork, and have used their seqs again.
 func lostWrites(v *Volume, atFork *Backup) bool {
 	shared := volumeAt(atFork, v)
-	return shared != nil && v.Data.ProtectedFrom > max(shared.ProtectedFrom, shared.LastActive, 1) &&
-		!rule.Off("KEEP_REWOUND")
+	return shared != nil && v.Data.ProtectedFrom > max(shared.ProtectedFrom, shared.LastActive, 1)
 }

@@ -9,7 +9,6 @@ import (
 	"go.etcd.io/raft/v3/raftpb"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A cluster that has permanently lost a majority of its logs is recovered from the newest state
@@ -67,7 +66,7 @@ func Choose(sources []Source) (*Chosen, error) {
 		}
 	}
 	if log == nil ||
-		(saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term) && !rule.Off("RECOVER_OLD_LOG")) {
+		(saved != nil && !log.Log.holds(saved.Copy.Index, saved.Copy.Term)) {
 		why := "no Raft log is left, and no other backup is newer"
 		if log != nil {
 			why = "newer than all Raft logs that are left"
@@ -92,7 +91,7 @@ func Choose(sources []Source) (*Chosen, error) {
 func (c *Chosen) HasQuorum(sources []Source) (logs int, lives bool) {
 	have, newest := map[raid.NodeID]bool{}, false
 	for _, x := range sources {
-		if x.Log != nil && (x.Cluster == c.Copy.State.ID() || rule.Off("RECOVER_LIVING")) {
+		if x.Log != nil && x.Cluster == c.Copy.State.ID() {
 			have[x.Node] = true
 			newest = newest || x.Where == c.Where
 		}
@@ -150,7 +149,7 @@ func newestRecovery(found []Source) (out []Source, err error) {
 	s := newest.Copy.State
 	for _, x := range found {
 		o := x.Copy.State
-		if o.ID() == s.ID() || rule.Off("RECOVER_FORMER") {
+		if o.ID() == s.ID() {
 			out = append(out, x)
 		} else if !s.Was(o.ID()) {
 			id, other := s.ID(), o.ID()
@@ -180,7 +179,7 @@ func checkDrill(found []Source, newest Source) error {
 			e.Former, later = append(e.Former, x), max(later, c.WallMs)
 		}
 	}
-	if last == 0 || later <= last || rule.Off("RECOVER_DRILL") {
+	if last == 0 || later <= last {
 		return nil
 	}
 	return e

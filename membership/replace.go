@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ErrUnconfirmed rejects a replacement that only an operator can judge.
@@ -82,18 +81,18 @@ func (c *NodeReplace) check(s *State, old *Node) error {
 		return fmt.Errorf("node %.80q: %w", c.Join.Name, ErrNotFound)
 	case slices.ContainsFunc(c.Disks, badLabel):
 		return fmt.Errorf("disk label: %w", ErrInvalid)
-	case old.Blocked && !rule.Off("REPLACE_BLOCKED"):
+	case old.Blocked:
 		return fmt.Errorf("the name %q is %w by a blocked node; %s", old.Name, ErrExists, ifLost)
 	case old.Leaving || old.Retires:
 		return fmt.Errorf("the name %q is %w by a node that is being retired or removed; "+
 			"join when it has left, or under another name and address", old.Name, ErrExists)
 	case old.Witness != c.Join.Witness:
 		return fmt.Errorf("%w: node %q was set up with --witness=%t", ErrInvalid, old.Name, old.Witness)
-	case (old.Held || c.Old != NodeTerm{old.ID, old.Term}) && !rule.Off("REPLACE_TERM"):
+	case old.Held || c.Old != NodeTerm{old.ID, old.Term}:
 		return fmt.Errorf("node %q is running at %s (%w); if this is another machine, give it a name of its own: "+
 			"--node NAME", old.Name, old.Addr, ErrHeld)
 	}
-	if doubt := c.doubt(s, old); doubt != "" && c.Confirmed != old.ID && !rule.Off("REPLACE_CONFIRM") {
+	if doubt := c.doubt(s, old); doubt != "" && c.Confirmed != old.ID {
 		return fmt.Errorf("%w, because %s. If node %q is permanently gone, and no disk here is a copy, repeat "+
 			"this command with --replace-id %d", ErrUnconfirmed, doubt, old.Name, old.ID)
 	}
@@ -130,7 +129,7 @@ func (c *NodeReplace) moveDisk(d *Disk, to raid.NodeID) {
 	d.AttachGen++
 	if i := slices.IndexFunc(c.Disks, func(x ClaimedDisk) bool { return x.UUID == d.UUID }); i >= 0 {
 		d.Label = c.Disks[i].Label
-	} else if d.State == DiskOK && !rule.Off("REPLACE_MISSING") {
+	} else if d.State == DiskOK {
 		d.State = DiskFailed
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Limits of replication to other clusters.
@@ -171,7 +170,7 @@ func (r *Replication) Port(node raid.NodeID) string {
 func (r Replication) recovered() Replication {
 	r.Invitations, r.Ports, r.Peers = nil, nil, slices.Clone(r.Peers)
 	for i := range r.Peers {
-		r.Peers[i].Suspended = !rule.Off("RECOVER_PEERS")
+		r.Peers[i].Suspended = true
 	}
 	return r
 }
@@ -320,7 +319,7 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
 	}
-	if c.Version != s.Replication.Version && !rule.Off("REPLICATION_LATE") {
+	if c.Version != s.Replication.Version {
 		return Result{Err: ErrStale}
 	}
 	if c.Replica != nil && (c.Link == nil || c.Link.ID == UUID{}) {

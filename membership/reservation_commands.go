@@ -6,7 +6,6 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ReservationDecision is the last Reserve command of a volume. It is part of the state, so that the
@@ -50,9 +49,9 @@ func (c *Reserve) apply(s *State, _ Header) Result {
 	switch {
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Data.Epoch != c.Epoch && !rule.Off("N17_EPOCH"):
+	case v.Data.Epoch != c.Epoch:
 		return void("volume %q is at epoch %d, not %d: %w", v.Name, v.Data.Epoch, c.Epoch, raid.ErrEpoch)
-	case v.Access.Decision.Index != c.Previous && !rule.Off("N17_ONCE"):
+	case v.Access.Decision.Index != c.Previous:
 		return void("volume %q has decided this reservation command before: %w", v.Name, raid.ErrVersion)
 	}
 	w := *v
@@ -70,7 +69,7 @@ func (c *Reserve) decide(s *State, v *Volume) (outcome ReservationOutcome) {
 	registers := q.Action == ReservationRegister ||
 		(s.Has(CapFenceEvidence) && q.MayRegister() && a.Reservation.Registrant(q.Host) == nil)
 	switch {
-	case !attached && !rule.Off("N17_DETACHED"):
+	case !attached:
 		return ReservationDetached
 	case registers && v.UsesAoE():
 		return ReservationMixed
@@ -141,7 +140,7 @@ func (c *ClearReservation) apply(s *State, _ Header) Result {
 	switch {
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
-	case v.Access.Decision.Index > c.Seen && !rule.Off("N17_CLEAR"):
+	case v.Access.Decision.Index > c.Seen:
 		return Result{Err: ErrOvertaken}
 	}
 	endsAoE := len(c.AoE) > 0 && slices.Equal(c.AoE, v.Control.Reserved)

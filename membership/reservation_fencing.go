@@ -1,10 +1,6 @@
 package membership
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // A standard reservation cannot tell a fenced host from one whose key was merely cleared, and
 // cannot fence a host that has no key. So a volume remembers how each registration has ended, and
@@ -73,7 +69,7 @@ func (a *Access) execute(q ReservationRequest) ReservationOutcome {
 
 func (a *Access) join(q *ReservationRequest) ReservationOutcome {
 	previous := a.UnregisteredHost(q.Host)
-	if q.Action == ReservationRejoin && previous != nil && previous.Fenced && !rule.Off("N20_REJOIN") {
+	if q.Action == ReservationRejoin && previous != nil && previous.Fenced {
 		return ReservationConflict
 	}
 	next, outcome := a.Reservation.Apply(ReservationRequest{Host: q.Host, HostID: q.HostID,
@@ -85,7 +81,7 @@ func (a *Access) join(q *ReservationRequest) ReservationOutcome {
 	if outcome != ReservationDone {
 		return outcome
 	}
-	if a.Reservation.Type == NotReserved && !rule.Off("N20_RESTORE") {
+	if a.Reservation.Type == NotReserved {
 		next = a.withClearedHosts(next)
 	}
 	a.setReservation(next, noneFenced)
@@ -106,7 +102,7 @@ func (a *Access) withClearedHosts(r Reservation) Reservation {
 
 func (a *Access) fence(q *ReservationRequest) ReservationOutcome {
 	switch r := &a.Reservation; {
-	case r.Type != FenceType, r.Registrant(q.Host) == nil && !rule.Off("N20_SURVIVOR"):
+	case r.Type != FenceType, r.Registrant(q.Host) == nil:
 		return ReservationConflict
 	case q.Victim == q.Host, !a.knows(q.Victim):
 		return ReservationInvalid

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/aoe"
-	"clade/raid/rule"
 )
 
 // A shelf has 255 addresses. A cluster gets a further one in three steps: ShelfSeek makes the nodes
@@ -106,7 +105,7 @@ func (a Addresses) checkNew(number uint16) error {
 		return fmt.Errorf("a cluster has at most %d shelves: %w", MaxShelves, ErrNoSpace)
 	}
 	for _, other := range taken {
-		if a.prefix(other) == a.prefix(number) && !rule.Off("SHELF_PREFIX") {
+		if a.prefix(other) == a.prefix(number) {
 			return fmt.Errorf("the MAC addresses of shelf %d are %w by shelf %d; choose another number",
 				number, ErrExists, other)
 		}
@@ -117,9 +116,6 @@ func (a Addresses) checkNew(number uint16) error {
 // PickShelf turns a random number into a shelf number that is not among taken.
 func PickShelf(random uint64, taken []uint16) uint16 {
 	first := uint64(firstAutoShelf)
-	if rule.Off("SHELF_RANDOM") {
-		first, random = 1, 0
-	}
 	choices := aoe.ShelfWildcard - first
 	for i := random % choices; ; i++ {
 		if number := uint16(first + i%choices); !slices.Contains(taken, number) {

@@ -5,7 +5,6 @@ import (
 	"iter"
 
 	"clade/aoe"
-	"clade/raid/rule"
 )
 
 const (
@@ -63,7 +62,7 @@ func (a Addresses) CheckAssignable(slot Slot, volumes []*Volume) error {
 		return fmt.Errorf("slot %d is on none of the cluster's shelves (clade shelf list): %w", slot, ErrInvalid)
 	case index > 0 && !a.Shelves.Further[index-1].Ready:
 		return fmt.Errorf("slot %d is on shelf %d, which is still being added: %w", slot, shelf, ErrInvalid)
-	case !a.Shelves.Open(index) && !rule.Off("SHELF_RETIRED"):
+	case !a.Shelves.Open(index):
 		return fmt.Errorf("slot %d is on shelf %d, which is retired (to use it again: clade shelf add %d): %w",
 			slot, shelf, shelf, ErrInvalid)
 	}

@@ -7,7 +7,6 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Limits of the replicated state. They bound memory and the length of a snapshot, whatever is proposed.
@@ -220,7 +219,7 @@ func (v Voters) Majority(yes func(raid.NodeID) bool) bool {
 	if !majority(v.Cur, yes) {
 		return false
 	}
-	if !v.Joint() || rule.Off("NOT_JOINT") {
+	if !v.Joint() {
 		return true
 	}
 	return majority(v.Prev, yes)

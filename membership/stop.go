@@ -5,7 +5,6 @@ import (
 	"fmt"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // MaxStopReasonBytes limits StopRequest.Waits.
@@ -55,7 +54,7 @@ func (c *NodeStop) apply(s *State, _ Header) Result {
 		return void("a reason of %d bytes: %w", len(c.Waits), ErrInvalid)
 	case n.Stopping(): // a delayed command must not withdraw the permission
 		return Result{Node: n.ID}
-	case c.Basis != Hash{} && c.Basis != StopBasis(s) && !rule.Off("STOP_BASIS"):
+	case c.Basis != Hash{} && c.Basis != StopBasis(s):
 		return void("node %q may be %w: the cluster has changed", n.Name, ErrInUse)
 	}
 	n.Stop = c.StopRequest

@@ -1,10 +1,6 @@
 package raid
 
-import (
-	"bytes"
-
-	"clade/raid/rule"
-)
+import "bytes"
 
 // Memory for blocks is reused, because each MiB passes through half a dozen buffers, and touching new memory may cost more than everything else.
 // There are two kinds: a Loan goes from one goroutine to another (store.Lend), and Blocks is the free list of the owners, which share a goroutine.
@@ -23,7 +19,7 @@ type Loan struct {
 // a and false.
 func Join(a, b []byte) ([]byte, bool) {
 	rest := a[len(a):cap(a)]
-	if len(b) == 0 || len(b) > len(rest) || (&rest[0] != &b[0] && !rule.Off("JOIN_ANY")) {
+	if len(b) == 0 || len(b) > len(rest) || &rest[0] != &b[0] {
 		return a, false
 	}
 	return a[:len(a)+len(b)], true
@@ -85,10 +81,6 @@ func (b *Blocks) GiveLater(block []byte) { b.left[0] = append(b.left[0], (*[Bloc
 
 // DoneLater is GiveLater for a Loan: it calls done when no answer refers to the memory any more.
 func (b *Blocks) DoneLater(done func()) {
-	if rule.Off("BYPASS_MEMORY") {
-		done()
-		return
-	}
 	b.lent[0] = append(b.lent[0], done)
 }
 

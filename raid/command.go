@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // CommandKind names the commands that a volume's owner proposes (A.1).
@@ -101,7 +99,7 @@ var (
 // Apply returns the volume after c, or why c has no effect; v itself never changes. It implements the guards and effects of A.1 for the commands of
 // an owner. It is total: every c gets a result, however malformed.
 func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
-	if c.Epoch != v.Epoch && !(rule.Off("STALE_NO_CAS") && c.Kind == CmdStale) {
+	if c.Epoch != v.Epoch {
 		return nil, ErrEpoch
 	}
 	if c.Kind == CmdRelease {
@@ -115,7 +113,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		}
 		return n, nil
 	}
-	if c.Ver != v.Ver && !(rule.Off("STALE_NO_CAS") && c.Kind == CmdStale) && !(rule.Off("INSYNC_NO_CAS") && c.Kind == CmdInSync) {
+	if c.Ver != v.Ver {
 		return nil, ErrVersion
 	}
 	switch c.Kind {
@@ -208,7 +206,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 				m.Stale = c.C0
 				m.Watermark = c.Watermarks[m.Disk]
 			}
-			if m.InSync = false; z.Has(m.Disk) || v.GoneForGood.Has(m.Disk) && !rule.Off("FORCE_RETURN") { // a liar may lack data below C0 (B: C32)
+			if m.InSync = false; z.Has(m.Disk) || v.GoneForGood.Has(m.Disk) { // a liar may lack data below C0 (B: C32)
 				m.Stale = 0
 			}
 		}
@@ -218,8 +216,6 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	case !v.Unsure:
 		n.voidSkipped(begun, c.Epoch, c.End)
 		n.closeEpochs(c.Epoch, c.End)
-	case rule.Off("VOID"):
-		n.closeEpochs(c.Epoch, c.End)
 	default:
 		n.forgetEpochs(begun, c.Epoch, c.End)
 	}
@@ -228,7 +224,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	if n.Swapped {
 		n.moved()
 	}
-	if n.Recodes() && (v.Unsure || v.Forced || n.Short()) && !rule.Off("RECODE_UNSURE") { // Raft may have forgotten what disks have missed
+	if n.Recodes() && (v.Unsure || v.Forced || n.Short()) { // Raft may have forgotten what disks have missed
 		n.Copied, n.Recoding.Had = 0, 0
 	}
 	if n.Short() {

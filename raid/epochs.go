@@ -1,10 +1,6 @@
 package raid
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // When Raft's state was lost (A.4 Unsure), a volume continues with the contents of the disks in F.
 // Other disks may have been used in epochs that F does not know: after a forgotten takeover, or for
@@ -25,9 +21,7 @@ const apartEpochs = 1 << 10
 // their last owner, or hold newer in-sync lists than the disks in use. founding differs between
 // recoveries, so that the disks of a lost recovery have started different epochs.
 func (v *Volume) SkipEpochs(founding uint16) {
-	if !rule.Off("REFOUND_EPOCH") {
-		v.Epoch += skippedEpochs + Epoch(founding%1024)*apartEpochs
-	}
+	v.Epoch += skippedEpochs + Epoch(founding%1024)*apartEpochs
 }
 
 // NextEpoch returns the epoch of a volume's next takeover. fenced is the highest epoch for which a
@@ -35,11 +29,8 @@ func (v *Volume) SkipEpochs(founding uint16) {
 // missing disks may have started the last of them. The following epoch is then skipped, so that a
 // new history can end with an epoch that no disk has started.
 func (v *Volume) NextEpoch(fenced Epoch) Epoch {
-	switch {
-	case fenced <= v.Epoch:
+	if fenced <= v.Epoch {
 		return v.Epoch + 1
-	case rule.Off("NEXT_EPOCH"):
-		return fenced + 1
 	}
 	return fenced + 2
 }
@@ -86,7 +77,7 @@ func (v *Volume) forgetEpochs(begun []Epoch, e Epoch, end Seq) {
 // or a cluster that is now lost may have been recovered from the disk. begun is empty below feature
 // level 7.
 func (v *Volume) voidSkipped(begun []Epoch, e Epoch, end Seq) {
-	if len(begun) == 0 || e < v.LastActive+2 || rule.Off("VOID_SKIPPED") {
+	if len(begun) == 0 || e < v.LastActive+2 {
 		return
 	}
 	v.closeEpochs(v.LastActive+1, end)
@@ -110,7 +101,7 @@ func Void(hist []HistRange, e Epoch) bool {
 // no part in them, it would take the next batches with those seqs for committed.
 func Discarded(hist []HistRange, e Epoch, committed Seq) bool {
 	end, closed := EndOf(hist, e)
-	return closed && end > 0 && committed > end && !rule.Off("DISCARDED")
+	return closed && end > 0 && committed > end
 }
 
 // FoundedSince reports whether the cluster was recovered after Raft's state was written, and that

@@ -1,7 +1,5 @@
 package raid
 
-import "clade/raid/rule"
-
 // Floor is a point that all in-sync disks of a volume had reached, as recorded in Raft. It reveals
 // a disk that was restored from an older image even if no other disk answers.
 //
@@ -27,7 +25,7 @@ func (f Floor) appliesTo(m *Member) bool {
 // Above reports whether the report of disk d shows that the disk has gone back in time.
 func (f Floor) Above(v *Volume, d DiskID, r *Report) bool {
 	switch {
-	case !f.appliesTo(v.Member(d)) || rule.Off("FLOOR"):
+	case !f.appliesTo(v.Member(d)):
 		return false
 	case r.Start < f.Epoch:
 		return true
@@ -59,7 +57,7 @@ func (f Floor) FenceSince(m *Member) Epoch {
 func (f Floor) MarkAbsent(before, after *Volume) {
 	for i := range after.Members {
 		m := &after.Members[i]
-		if m.InSync || !f.appliesTo(before.Member(m.Disk)) || rule.Off("FLOOR_ABSENT") {
+		if m.InSync || !f.appliesTo(before.Member(m.Disk)) {
 			continue
 		}
 		m.FloorMs = f.AtMs

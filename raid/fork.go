@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"errors"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // A takeover that hears only restored disks may end an epoch below its last committed batch. The
@@ -45,14 +43,14 @@ func (p Protection) Covers(f Fork, list *InSyncList) bool {
 	end, closed := EndOf(p.Hist, f.Epoch)
 	// The disk's epoch belongs to another Raft history, such as that of a recovery drill.
 	foreign := (end == 0 && f.Epoch > p.Since) || (p.Since > 0 && list.Forgotten(f.Disk, p.Since))
-	return p.From > 0 && f.Epoch >= p.From && closed && f.Commit > end && !foreign && !rule.Off("KEEP_NEWER")
+	return p.From > 0 && f.Epoch >= p.From && closed && f.Commit > end && !foreign
 }
 
 // AwaitsWipe reports whether a disk has started an epoch only in order to be wiped. Until then it
 // keeps a commit point that may count discarded writes, and so proves nothing about that epoch.
 func AwaitsWipe(d DiskID, start Epoch, damaged bool, list *InSyncList) bool {
 	inSync := list == nil || (list.Epoch == start && list.In.Has(d))
-	return damaged && !inSync && !rule.Off("AWAITS_WIPE")
+	return damaged && !inSync
 }
 
 // Protection returns the protection of disk d, which need not belong to the volume any more.
@@ -76,7 +74,7 @@ func (v *Volume) Loses(f Fork) bool { return v.Protection(f.Disk).Covers(f, nil)
 // acceptsLoss reports whether the next Activate may discard writes at an operator's request. Being
 // unsure is not enough: a disk's image can contradict Raft too, and no operator has seen that.
 func (v *Volume) acceptsLoss() bool {
-	recovered := v.Unsure && (v.Epoch >= v.LastActive+skippedEpochs || rule.Off("UNSURE_PROTECTED"))
+	recovered := v.Unsure && v.Epoch >= v.LastActive+skippedEpochs
 	return recovered || v.Forced || len(v.GoneForGood) > 0 || len(v.RewindTo) > 0
 }
 
@@ -96,7 +94,7 @@ func (v *Volume) inferProtection(m *Member) Epoch {
 // Protect updates ProtectedFrom in v, which is the result of an Activate of before.
 func (v *Volume) Protect(before *Volume) {
 	switch {
-	case before.acceptsLoss() && !rule.Off("LOSS_ACCEPTED"):
+	case before.acceptsLoss():
 		v.ProtectedFrom = v.Epoch
 	case v.ProtectedFrom == 0:
 		v.ProtectedFrom = max(before.LastActive, 1)

@@ -1,10 +1,6 @@
 package raid
 
-import (
-	"cmp"
-
-	"clade/raid/rule"
-)
+import "cmp"
 
 // InSyncList is a disk's copy of its volume's in-sync set: the disks that hold every acknowledged
 // write, as the owner listed them in Epoch. Normally Raft decides this. The on-disk lists are used
@@ -49,9 +45,6 @@ func (r *InSyncList) Compare(s *InSyncList) int {
 		return 1
 	}
 	lists, steps := cmp.Compare(r.list(), s.list()), cmp.Compare(r.Steps(), s.Steps())
-	if rule.Off("STEPS_OUTRANK") {
-		lists, steps = steps, lists
-	}
 	return cmp.Or(cmp.Compare(r.Epoch, s.Epoch), lists, steps)
 }
 
@@ -72,7 +65,7 @@ func (r *InSyncList) NextStep() uint64 { return r.list()<<32 | (r.Steps() + 1) }
 // reveals this.
 func (r *InSyncList) Outdated(d DiskID, newest *InSyncList) bool {
 	return r != nil && newest != nil && r.Epoch == newest.Epoch && newest.In.Has(d) &&
-		newest.Steps() >= r.Steps()+2 && !rule.Off("OLD_COPY")
+		newest.Steps() >= r.Steps()+2
 }
 
 // RevealsImage reports whether r, the newest list, shows that disk d was restored from an image.
@@ -81,7 +74,7 @@ func (r *InSyncList) Outdated(d DiskID, newest *InSyncList) bool {
 // restored too, or if the image was taken during the takeover.
 func (r *InSyncList) RevealsImage(d DiskID, start Epoch, own *InSyncList) bool {
 	lostEpoch := r != nil && r.Steps() > 0 && r.In.Has(d) && start < r.Epoch
-	return (lostEpoch && !rule.Off("OLD_EPOCH")) || own.Outdated(d, r)
+	return lostEpoch || own.Outdated(d, r)
 }
 
 // Forgotten reports whether disk d was in sync at the start of an epoch that Raft does not know;
@@ -89,7 +82,7 @@ func (r *InSyncList) RevealsImage(d DiskID, start Epoch, own *InSyncList) bool {
 // been reused, and its writes may have changed any region of the disk. Only the first list of an
 // epoch counts, because later lists name a disk shortly before Raft does.
 func (r *InSyncList) Forgotten(d DiskID, since Epoch) bool {
-	return r != nil && r.list() == 1 && r.Epoch > since && r.In.Has(d) && !rule.Off("SAME_EPOCH")
+	return r != nil && r.list() == 1 && r.Epoch > since && r.In.Has(d)
 }
 
 // Found is what the disks report about a volume when its cluster is recovered. Every readable disk
@@ -124,16 +117,12 @@ func (v *Volume) Refound(f Found) *Volume {
 	n.Unsure, n.Forced, n.Active = true, f.Accepted, false
 	n.Owner, n.OwnerTerm, n.Released = 0, 0, 0
 	n.RewindTo, n.Fork = nil, Fork{}
-	if !rule.Off("REFOUND_EPOCH") {
-		// A disk of a lost recovery must not appear to belong to a later recovery.
-		n.Epoch = max(n.Epoch, f.Fence) + skippedEpochs*Epoch(f.Lost)
-	}
+	// A disk of a lost recovery must not appear to belong to a later recovery.
+	n.Epoch = max(n.Epoch, f.Fence) + skippedEpochs*Epoch(f.Lost)
 	n.Ver++
-	if !rule.Off("REFOUND_GEN") {
-		// Each lost recovery started after the same gap.
-		n.Ver = max(n.Ver, f.Gen+1) + skippedVersions*uint64(1+f.Lost)
-	}
-	if f.InSyncList == nil || rule.Off("REFOUND_SINCE") {
+	// Each lost recovery started after the same gap.
+	n.Ver = max(n.Ver, f.Gen+1) + skippedVersions*uint64(1+f.Lost)
+	if f.InSyncList == nil {
 		return n
 	}
 	for _, d := range f.InSyncList.In {
@@ -159,9 +148,7 @@ type Places struct {
 // Places returns the placement of an active volume.
 func (v *Volume) Places() Places {
 	p := Places{Extents: uint32(len(v.Extents)), Moved: v.Moved, Pooled: v.Pooled}
-	if !rule.Off("PLACES_MOVING") {
-		p.Moving = NewestGen(v.Dests)
-	}
+	p.Moving = NewestGen(v.Dests)
 	return p
 }
 
@@ -171,7 +158,7 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 	if v.EveryExtentKeeps(disks) {
 		return true
 	}
-	if !v.Exchangeable() || rule.Off("TWINS_ALONE") {
+	if !v.Exchangeable() {
 		return false
 	}
 	n := v.Clone()
@@ -185,7 +172,7 @@ func (v *Volume) MayGoOn(disks DiskSet) bool {
 func (v *Volume) Elsewhere(p Places) bool {
 	now := v.Places()
 	moved := p.Moved != now.Moved || (p.Moving != now.Moving && !v.Forced)
-	if p.Extents > 0 && moved && !rule.Off("PLACES_OLD") {
+	if p.Extents > 0 && moved {
 		return true
 	}
 	return v.LacksPool(p)
@@ -197,7 +184,7 @@ func (v *Volume) Elsewhere(p Places) bool {
 // released such extents.
 func (v *Volume) LacksPool(p Places) bool {
 	fewerExtents := v.Pooled != 0 && int(p.Extents) < len(v.Extents)
-	return p.Extents > 0 && (p.Pooled != v.Pooled || fewerExtents) && !rule.Off("V14")
+	return p.Extents > 0 && (p.Pooled != v.Pooled || fewerExtents)
 }
 
 // PlacesAfter returns the placement in the list if the list's epoch is later than e.

@@ -3,8 +3,6 @@ package raid
 import (
 	"cmp"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // A shard migrates to another disk while it is being served. Its future copy there is the
@@ -54,7 +52,7 @@ func (v *Volume) DestRegions() (n uint32) {
 
 // Full reports whether the volume has destination shards that are ready for the cutover.
 func (v *Volume) Full() bool {
-	return v.Exchangeable() && !v.Swapped && (v.Copied == v.DestRegions() || rule.Off("T3"))
+	return v.Exchangeable() && !v.Swapped && v.Copied == v.DestRegions()
 }
 
 // EndsBy reports whether the cutover gives enough disks to a volume that has too few. s is the set
@@ -102,7 +100,7 @@ func (v *Volume) DestsOn(d DiskID) (out []ShardRef) {
 // of them are available (T7). Otherwise the source shards, which were complete until now, would be
 // abandoned for a disk that has just failed.
 func (v *Volume) CutoverDisks() (s DiskSet) {
-	if !v.Swapped || rule.Off("T7") {
+	if !v.Swapped {
 		return nil
 	}
 	for _, t := range v.Dests {
@@ -156,7 +154,7 @@ func (v *Volume) moved() {
 // (T9).
 func (v *Volume) HadDiskIn(d DiskID, e Epoch) bool {
 	m := v.Member(d)
-	return m == nil || e >= m.Came || rule.Off("T9")
+	return m == nil || e >= m.Came
 }
 
 // copied applies the Copied command: n regions of the destination shards are full. The count falls

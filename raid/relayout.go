@@ -3,8 +3,6 @@ package raid
 import (
 	"cmp"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // A volume changes its layout while it is being served. Each extent gets a destination shard for
@@ -109,7 +107,7 @@ func (v *Volume) MayRecode() bool {
 // rewind is called when disk d, which was complete up to s, is in sync again. Any destination
 // shards of a layout change on that disk lack all later writes (T18).
 func (v *Volume) rewind(d DiskID, s Seq) {
-	if !v.Recodes() || !DestDisks(v.Dests).Has(d) || rule.Off("T18") {
+	if !v.Recodes() || !DestDisks(v.Dests).Has(d) {
 		return
 	}
 	r := &v.Recoding

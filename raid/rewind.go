@@ -1,10 +1,6 @@
 package raid
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // If stale disks were dropped together, they hold the whole volume as of one batch. A rewind makes
 // them the in-sync set, and discards all later writes (docs/dev/lost-state.md). Only the disks'
@@ -56,7 +52,7 @@ func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
 		return nil, ErrSet
 	}
 	n := v.Clone()
-	if v.Forked() && !rule.Off("FORK_HISTORY") {
+	if v.Forked() {
 		n = v.OriginalSide()
 	}
 	n.Fork = Fork{}
@@ -67,14 +63,10 @@ func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
 		if m.InSync {
 			m.Since = v.Epoch
 		}
-		if m.InSync || !rule.Off("REWIND_OTHERS") { // the others may hold discarded writes anywhere
-			m.Stale = 0
-		}
+		m.Stale = 0 // the other disks may hold discarded writes anywhere
 	}
 	for i := range n.Hist {
-		if !rule.Off("REWIND_HISTORY") {
-			n.Hist[i].End = min(n.Hist[i].End, c.End)
-		}
+		n.Hist[i].End = min(n.Hist[i].End, c.End)
 	}
 	n.voidSkipped(slices.Sorted(slices.Values(c.Begun)), c.Epoch, c.End)
 	n.closeEpochs(c.Epoch, c.End)

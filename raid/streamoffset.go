@@ -1,7 +1,5 @@
 package raid
 
-import "clade/raid/rule"
-
 // StreamOffset returns an offset by which sequential writes follow each other. ok is false if the
 // write is not sequential in itself.
 //
@@ -9,7 +7,7 @@ import "clade/raid/rule"
 // offsets count each stripe's bytes in that order, and so stay within the same stripe.
 func (g *Geometry) StreamOffset(io *IO) (offset uint64, ok bool) {
 	switch {
-	case rule.Off("ROW_ORDER") || (len(io.Pieces) == 0 && !io.Allocated):
+	case len(io.Pieces) == 0 && !io.Allocated:
 		return io.Offset, len(io.Pieces) == 0
 	case len(io.Pieces) == 0:
 		if offset, ok = g.rowOrderRange(io.Offset, io.Offset+uint64(io.Bytes), io.Bytes); ok {

@@ -3,8 +3,6 @@ package raid
 import (
 	"cmp"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // Layout is RS(k+m) with a stripe unit.
@@ -175,10 +173,6 @@ func (v *Volume) EveryExtentKeeps(s DiskSet) bool {
 			if int(p.Disk) < len(in) && in[p.Disk] {
 				n++
 			}
-		}
-		if rule.Off("T5") &&
-			slices.ContainsFunc(v.Dests, func(t DestShard) bool { return int(t.Extent) == i && s.Has(t.Disk) }) {
-			n++ // a destination shard is incomplete, so it is not one of the k
 		}
 		if n < v.Layout.K {
 			return false

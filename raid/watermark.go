@@ -1,7 +1,5 @@
 package raid
 
-import "clade/raid/rule"
-
 // Watermark is how far a disk had come, at least, when it fell out of sync. A resync copies only
 // later changes, so it must not trust a disk that was meanwhile restored from an older image. The
 // fence reveals only images from earlier epochs, and an epoch can last for months.
@@ -15,7 +13,7 @@ type Watermark struct {
 func (w Watermark) Above(endseq Seq, list *InSyncList) bool {
 	olderList := w.Steps > 0 &&
 		(list == nil || list.Epoch < w.Epoch || (list.Epoch == w.Epoch && list.Steps() < w.Steps))
-	return (endseq < w.Seq && !rule.Off("WATERMARK_SEQ")) || (olderList && !rule.Off("WATERMARK_STEPS"))
+	return endseq < w.Seq || olderList
 }
 
 // Restored reports whether a stale disk's report shows that it was restored from an older image.

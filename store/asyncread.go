@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -166,7 +165,7 @@ func (a *reader) got(off int64, n int) []byte {
 func (a *reader) pass(puts []put) {
 	for _, x := range a.begun {
 		i, _ := slices.BinarySearchFunc(puts, x.io.Off, func(q put, off int64) int { return cmp.Compare(q.off, off) })
-		x.passed = x.passed || i < len(puts) && puts[i].off < x.io.Off+int64(len(x.io.P)) && !rule.Off("C33a")
+		x.passed = x.passed || (i < len(puts) && puts[i].off < x.io.Off+int64(len(x.io.P)))
 	}
 }
 

@@ -3,7 +3,6 @@ package store
 import (
 	"fmt"
 
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -47,7 +46,7 @@ func (d *Disk) recheckDevice() {
 	if outage.FirstNs == 0 || (!overdue && d.clockNs-outage.LastNs < recheckNs) {
 		return
 	}
-	if err := d.checkDevice(); err != nil && overdue && !rule.Off("BLIND_FAILS") {
+	if err := d.checkDevice(); err != nil && overdue {
 		_ = d.fail(fmt.Errorf("nothing can be read from it: %w", err)) // Failed returns it
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -157,7 +156,7 @@ func (all besideDamage) note(s *super, e *entry) {
 	for i := range blocks {
 		k := blockKey{e.vol, idOf(&blocks[i])}
 		delete(all, k)
-		if chunk, long := longIn(e.long, i); long && blocks[i].Lost() && !rule.Off("LONG_UNCHECKED") {
+		if chunk, long := longIn(e.long, i); long && blocks[i].Lost() {
 			all[k] = Damage{Place: "block", Volume: e.vol, Extent: k.id.extent, Region: k.id.no / raid.BlocksPerRegion, Block: k.id.no,
 				Offset: s.blockOffset(chunk, k.id.no%raid.BlocksPerRegion), Text: "checksum: the block is rebuilt when it is read"}
 		}

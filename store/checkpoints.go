@@ -155,12 +155,7 @@ func (c *checkpoints) assign() {
 	if c.cp.stepped {
 		slices.SortFunc(c.pages.writing, func(a, b *page) int { return cmp.Compare(a.chunk, b.chunk) })
 	}
-	switch {
-	case rule.Off("BLANK_SINCE"):
-		c.cp.blank = slices.Clone(c.pages.blank)
-	case !rule.Off("BLANK_CUT"):
-		c.cp.blank.keep(c.pages.blank)
-	}
+	c.cp.blank.keep(c.pages.blank)
 }
 
 // next continues the checkpoint in progress after a job, and reports whether that has completed it.
@@ -184,9 +179,9 @@ func (c *checkpoints) next(covered checkpointPhase, nowNs int64) (done bool, err
 		if len(c.pages.writing) == 0 {
 			cp.phase = phaseData
 		}
-	case cp.phase == phaseData && (covered == phaseData || rule.Off("GROUP_COVERS")):
+	case cp.phase == phaseData && covered == phaseData:
 		return false, c.writeImage(nowNs)
-	case cp.phase == phaseImage && (covered == phaseImage || rule.Off("GROUP_COVERS")):
+	case cp.phase == phaseImage && covered == phaseImage:
 		c.end(nowNs)
 		return true, nil
 	}
@@ -235,10 +230,8 @@ func (c *checkpoints) make(nowNs int64) error {
 	if err := rule.Check(c.jrn.idle(), "a whole checkpoint covers only durable entries"); err != nil {
 		return err
 	}
-	if !rule.Off("L12") {
-		if err := c.jrn.copyForward(); err != nil {
-			return err
-		}
+	if err := c.jrn.copyForward(); err != nil {
+		return err
 	}
 	return c.write(nowNs)
 }
@@ -281,9 +274,6 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 	}
 	img, next := c.cp.image, *c.super
 	if c.cp.blank != nil {
-		if rule.Off("BLANK_LATE") {
-			c.cp.blank = c.pages.blank
-		}
 		img = c.cp.blank.encode(img)
 	}
 	if uint64(len(img)) > c.super.imageBytes {

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -71,7 +70,7 @@ func (c *checksums) changing(chunk uint64, id pageID) *page {
 	p := c.page(chunk, id)
 	switch {
 	case p == &c.zeros:
-		p = &page{id: id, chunk: chunk, version: c.super.seq << versionShift, remade: !rule.Off("BLANK_ONCE")}
+		p = &page{id: id, chunk: chunk, version: c.super.seq << versionShift, remade: true}
 		c.blank.remove(chunk)
 		c.put(p)
 	case p.unread:
@@ -170,9 +169,6 @@ func (c *checksums) write(n int) error {
 	b := c.room[:]
 	c.written++
 	for _, p := range c.writing[:min(n, len(c.writing))] {
-		if rule.Off("C16a") {
-			break
-		}
 		for copies := 0; copies == 0 || (p.remade && copies < 2); copies++ {
 			c.cachedWrites++
 			p.version++

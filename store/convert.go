@@ -1,10 +1,6 @@
 package store
 
-import (
-	"fmt"
-
-	"clade/raid/rule"
-)
+import "fmt"
 
 // Formats of disks, for Config.Format and Disk.Convert. New disks have the first, which every
 // release reads.
@@ -62,7 +58,7 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 		if err != nil {
 			return false, d.fail(fmt.Errorf("convert: %w", err))
 		}
-		if (len(all) == 2 && all[0].version == all[1].version) || rule.Off("CONVERT_ONCE") {
+		if len(all) == 2 && all[0].version == all[1].version {
 			break
 		}
 	}
@@ -79,9 +75,7 @@ func (c *checkpoints) beginLong(nowNs int64) error {
 	for _, v := range c.vols.all {
 		for _, r := range v.log {
 			for i := range r.long {
-				if !rule.Off("LONG_FORGOTTEN") {
-					c.long.quarantined.add(r.long[i].chunk)
-				}
+				c.long.quarantined.add(r.long[i].chunk)
 			}
 		}
 	}

@@ -89,9 +89,6 @@ func (g *reusableChunks) firstFree() uint64 {
 // word returns the bitmap of 64 chunks, with a bit set for each that is not reusable.
 func (g *reusableChunks) word(i uint64) uint64 {
 	w := g.named[0][i] | g.named[1][i]
-	if rule.Off("LONG_REUSED") {
-		w = g.named[0][i] & g.named[1][i]
-	}
 	if g.pending != nil {
 		w |= g.pending[i]
 	}
@@ -127,7 +124,7 @@ func (g *reusableChunks) end(image uint32) {
 
 // allocatable returns the parts of free runs that are not quarantined.
 func (g *reusableChunks) allocatable(free []run) (out []run) {
-	if g.quarantined == nil || rule.Off("LONG_RESTING") {
+	if g.quarantined == nil {
 		return free
 	}
 	for _, r := range free {

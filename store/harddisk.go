@@ -2,7 +2,6 @@ package store
 
 import (
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -68,7 +67,7 @@ func (d *Disk) driveBacklog() {
 	if !d.vols.hardDisk {
 		everyNs = pacedKeepAliveNs
 	}
-	hung := d.vols.pacing.on && d.jobStuckFor(hungJobNs) && !rule.Off("PACED_HUNG")
+	hung := d.vols.pacing.on && d.jobStuckFor(hungJobNs)
 	if d.clockNs-d.busy.keptAliveNs < everyNs || hung {
 		return
 	}

@@ -354,7 +354,7 @@ func (j *journal) read(p position) (entries []entry, at, next position, ok bool,
 		if entries, ok, err = j.parse(&h, off+padded); ok && err == nil && p.lsn >= j.current { // of older groups only some records are wanted: revive
 			var torn bool
 			torn, err = j.readBeside(entries)
-			ok = err == nil && (!torn || j.begins(next) || rule.Off("LONG_TORN"))
+			ok = err == nil && (!torn || j.begins(next))
 		}
 		return entries, position{off, p.lsn, p.chain}, next, ok, err
 	}
@@ -418,7 +418,7 @@ func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, er
 			n++
 		}
 	}
-	return entries, h.hash == 0 || h.hash == hash || rule.Off("C33b"), nil
+	return entries, h.hash == 0 || h.hash == hash, nil
 }
 
 // laterThan reports whether the journal holds a valid group which proves that groups after lsn had been synced: a later group of the same life, as at

@@ -7,7 +7,6 @@ import (
 	"github.com/zeebo/xxh3"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -181,7 +180,7 @@ func (w *longWriter) plan(g *group, vols *volumes, journal int64) (out []device.
 		for ; n < len(parts) && parts[n].v == parts[0].v && parts[n].id == parts[0].id; n++ {
 			twice = twice || parts[n].first < parts[n-1].first+parts[n-1].n
 		}
-		if !twice || rule.Off("LONG_TWICE") { // otherwise an older version of a block could be written last
+		if !twice { // otherwise an older version of a block could be written last
 			out, data = w.region(out, data, g, parts[:n])
 		}
 		parts = parts[n:]
@@ -253,7 +252,7 @@ func (v *volume) targetFor(id regionID, first, end uint32, long bool) *targetChu
 		return nil
 	}
 	for b := first; b < end; b++ {
-		if h.has[b/8]&(1<<(b%8)) != 0 && !rule.Off("LONG_AGAIN") {
+		if h.has[b/8]&(1<<(b%8)) != 0 {
 			return nil // a place is written once until the region has moved (S19)
 		}
 	}
@@ -266,7 +265,7 @@ func (w *longWriter) newTarget(v *volume, id regionID) *targetChunk {
 	if id.region > 0 {
 		id.region--
 		if h := v.long.targets[id]; h != nil {
-			near, stream = h.chunk+1, !rule.Off("LONG_CROWDED")
+			near, stream = h.chunk+1, true
 		} else if s := v.shard(id.extent, id.gen); s != nil && id.region < s.Regions {
 			near = s.at(id.region) + 1
 		}
@@ -446,7 +445,7 @@ func (s *space) blockedByQuarantine(refs []raid.ShardRef) bool {
 // resync writes in place could otherwise make the last group look as if the power had failed within
 // it. A checkpoint is no such proof: if it becomes corrupt, recovery judges the group again.
 func (j *journal) prove(v *volume, flush func() error) error {
-	for !j.followed(v.long.lsn) && !rule.Off("LONG_UNPROVEN") {
+	for !j.followed(v.long.lsn) {
 		if err := flush(); err != nil {
 			return err
 		}
@@ -463,7 +462,7 @@ func (j *journal) followed(lsn uint64) bool {
 	if j.inflight != nil {
 		durable = j.inflight.lsn - 1
 	}
-	return lsn == 0 || lsn < durable || (rule.Off("LONG_VOUCHED") && lsn <= j.vouched)
+	return lsn == 0 || lsn < durable
 }
 
 // drainLongWrites frees all chunks that long writes use and no region has moved to. Records that

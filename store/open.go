@@ -6,7 +6,6 @@ import (
 	"fmt"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -45,7 +44,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 		return nil, fmt.Errorf("store: disk %d: replay: %w", d.super.Disk, err)
 	}
 	for _, v := range d.vols.all {
-		if damaged && !rule.Off("C15c") {
+		if damaged {
 			v.damaged, v.held = true, held{}
 		}
 		v.commit, v.durable, v.based = v.logged, v.logged, v.base
@@ -178,7 +177,7 @@ func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 	var last []entry
 	for {
 		entries, at, next, ok, err := d.jrn.read(p)
-		if errors.Is(err, ErrAborted) && !rule.Off("REPLAY_ABORT") {
+		if errors.Is(err, ErrAborted) {
 			return false, err // unlike a read error, this says nothing about the disk
 		}
 		if err != nil {

@@ -2,7 +2,6 @@ package store
 
 import (
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -66,7 +65,7 @@ func (d *Disk) PacingAllowed() bool { return d.vols.pacing.allowed }
 func (d *Disk) Paced() bool { return d.vols.pacing.on }
 
 // mayPace reports whether the disk acts on its measurements.
-func (vs *volumes) mayPace() bool { return vs.pacing.allowed && !vs.hardDisk && !rule.Off("PACING") }
+func (vs *volumes) mayPace() bool { return vs.pacing.allowed && !vs.hardDisk }
 
 // parks reports whether new records are parked.
 func (vs *volumes) parks() bool { return vs.hardDisk || vs.pacing.on }
@@ -117,7 +116,7 @@ func (d *Disk) measureWriteBack(ended bool) {
 		p.replayNs += done.ns
 	}
 	switch {
-	case !p.on || rule.Off("PACED_EARNS"):
+	case !p.on:
 	case d.jrn.crowded():
 		p.credit += done.bytes / 2
 	default:
@@ -180,7 +179,7 @@ func (d *Disk) releasedBytes() int64 {
 // be freed. Write-back has had about half of the device's time, and a recovery has all of it.
 func (d *Disk) pacedCheckpointDue() bool {
 	p, j := &d.vols.pacing, &d.jrn
-	if p.replayNs > 2*d.vols.budget.limitNs && !rule.Off("PACED_REPLAY") {
+	if p.replayNs > 2*d.vols.budget.limitNs {
 		return true
 	}
 	return p.on && j.crowded() && j.used()-j.distance(j.oldestStart()) >= j.size/16
@@ -203,7 +202,7 @@ func (d *Disk) paceInstead() bool {
 // when their volume is suspended. It blocks the disk, so each call copies only a few.
 func (d *Disk) copyUncommitted() error {
 	j := &d.jrn
-	if !j.crowded() || len(j.uncommittedTail()) == 0 || rule.Off("PACED_PINNED") {
+	if !j.crowded() || len(j.uncommittedTail()) == 0 {
 		return nil
 	}
 	if err := d.flush(); err != nil {
@@ -243,7 +242,7 @@ func (vs *volumes) lazyBytes(nowNs int64) int64 {
 // streamBytes returns what streams need to complete their regions, or they would be written twice.
 func (vs *volumes) streamBytes() (n int64) {
 	for _, v := range vs.active {
-		if len(v.long.targets) > 0 && !rule.Off("PACED_STREAMS") {
+		if len(v.long.targets) > 0 {
 			n += streamedBytesEach
 		}
 	}
@@ -263,7 +262,7 @@ func (p *pacing) deferral(nowNs int64) int64 {
 func (vs *volumes) probeDue(nowNs int64) bool {
 	p := &vs.pacing
 	outdated := nowNs-p.job.lookedNs > remeasureNs*p.deferral(nowNs)
-	return vs.mayPace() && !p.on && (outdated || vs.lastJobWasSlow(nowNs)) && !rule.Off("PACED_REMEASURE")
+	return vs.mayPace() && !p.on && (outdated || vs.lastJobWasSlow(nowNs))
 }
 
 // lastJobWasSlow reports whether the backlog would be too large at the speed of the last job. The
@@ -286,7 +285,7 @@ func (p *applier) probesOnly() bool {
 func (p *applier) selectVolume(full bool) {
 	var before func(a, b *volume) bool
 	switch {
-	case p.vols.mayPace() && !full && p.vols.streaming() && p.backlogged() && !rule.Off("PACED_FULLEST"):
+	case p.vols.mayPace() && !full && p.vols.streaming() && p.backlogged():
 		before = func(a, b *volume) bool { return a.logBytes > b.logBytes }
 	case p.vols.pacing.on:
 		before = func(a, b *volume) bool { return a.log[0].lsn < b.log[0].lsn }
@@ -328,7 +327,7 @@ func (p *pacing) spend(r *record) (ns int64) {
 // fitQuota adapts a volume's quota to the device's speed, after a record was logged. That keeps
 // groups short and the backlog small.
 func (j *journal) fitQuota(v *volume, r *record) {
-	if !j.vols.mayPace() || rule.Off("PACED_QUOTA") {
+	if !j.vols.mayPace() {
 		return
 	}
 	p := &j.vols.pacing
@@ -355,7 +354,7 @@ func (j *journal) fitQuota(v *volume, r *record) {
 func (c *checkpoints) inSteps() bool {
 	pages := int64(len(c.pages.dirty) + len(c.pages.writing))
 	slow := c.vols.pacing.on || pages > max(c.vols.pacing.writeBack.requestsIn(blockingNs), device.PlacesMax)
-	return c.vols.hardDisk || (slow && !rule.Off("PACED_PAGES"))
+	return c.vols.hardDisk || slow
 }
 
 // pagesPerSync returns how many pages the next step of such a checkpoint writes.
@@ -374,7 +373,7 @@ func (d *Disk) idleAfterNs() int64 {
 		return saturatedForNs
 	case d.vols.parks():
 		return hardDiskIdleNs
-	case d.vols.mayPace() && d.vols.streaming() && !rule.Off("PACED_PAUSES"):
+	case d.vols.mayPace() && d.vols.streaming():
 		// The other disks may be behind by this many bytes, although their groups are short.
 		behindNs := saturatedForNs * streamedBytes / max(d.vols.pacing.journal.bytesIn(saturatedForNs), streamedBytes)
 		return max(behindNs, idleNs)

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -135,7 +134,7 @@ func decodePages(b []byte, chunk uint64, id pageID, attempt uint64) *page {
 			*out = p
 		}
 	}
-	if whole == 1 && !rule.Off("TRUST_ONE_PAGE") {
+	if whole == 1 {
 		other := 1 - out.which
 		out.bad = !out.coversTorn(b[other*pageBytes:(other+1)*pageBytes], attempt)
 	}
@@ -224,7 +223,7 @@ func (c *pageCache) evict() {
 // current reports whether a read that began when c.written had the given value has the newest
 // version of every page that is not in memory.
 func (c *pageCache) current(written uint64) bool {
-	return written >= c.dropped || rule.Off("PAGE_STALE")
+	return written >= c.dropped
 }
 
 func (c *pageCache) touch(p *page) {

@@ -5,7 +5,6 @@ import (
 	"sort"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A hard disk appends scattered blocks to its journal a hundred times faster than it can write them
@@ -62,7 +61,7 @@ func (v *volume) nextToRelease() *record {
 // creditPoint returns the seq up to which records no longer count against the owner's quota.
 func (v *volume) creditPoint() raid.Seq {
 	list := v.from(releasing)
-	if len(list) == 0 || rule.Off("PARKED_CREDIT") {
+	if len(list) == 0 {
 		return v.durable
 	}
 	return min(v.durable, max(list[0].Seq-1, v.quota.backlog.credited))
@@ -123,8 +122,7 @@ func (j *journal) unlimited() bool {
 	if j.vols.pacing.on {
 		return j.vols.budget.stalled
 	}
-	return !j.vols.hardDisk || j.vols.budget.stalled || j.vols.pinned > j.pinnedBytesMax()*3/4 ||
-		rule.Off("REPLAY_BUDGET")
+	return !j.vols.hardDisk || j.vols.budget.stalled || j.vols.pinned > j.pinnedBytesMax()*3/4
 }
 
 // leastServed returns the volume whose turn it is to have a record released, or nil.
@@ -204,7 +202,7 @@ func (vs *volumes) parkAgain(last []entry) {
 			continue
 		}
 		for _, r := range v.log {
-			if r.Seq >= e.seq || rule.Off("PARKED_ALL") {
+			if r.Seq >= e.seq {
 				r.parking = parked
 			}
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A disk may have thousands of volumes, of which few write at a time. So the extras (quota.go)
@@ -154,9 +153,6 @@ func (j *journal) offer(v *volume, extra uint64) {
 	if extra != v.quota.offered {
 		v.quota.offered, v.quota.firstNo = extra, v.quota.no
 	}
-	if rule.Off("A10") {
-		j.setExtra(v, extra)
-	}
 	epoch, stream, o := v.start, v.stream, offer{v.quota.no, j.ownersQuota(v, extra)}
 	j.building.done = append(j.building.done, func() []raid.DiskReply {
 		if v.start == epoch && v.stream == stream { // each owner numbers its streams from 1
@@ -172,7 +168,7 @@ func (j *journal) offer(v *volume, extra uint64) {
 // disk repeats a recall before the confirmation can arrive.
 func (j *journal) confirmed(v *volume, no uint64) {
 	current := v.quota.firstNo <= no && no <= v.quota.no
-	if no == 0 || (!current && !rule.Off("A10_STALE")) {
+	if no == 0 || !current {
 		return
 	}
 	outstanding := uint64(0)

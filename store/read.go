@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -52,9 +51,6 @@ func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page
 	if a.late {
 		limit = max(r.S, v.commit)
 		rep.R = max(rep.R, v.changed(r, limit))
-	}
-	if rule.Off("READ_UNCOMMITTED") {
-		limit = 1 << 62
 	}
 	ready := a.blocks(r, v, p, rep.Blocks, limit)
 	rep.Err, a.why = a.why, ""

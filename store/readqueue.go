@@ -2,7 +2,6 @@ package store
 
 import (
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -31,10 +30,10 @@ type readDepth struct {
 // ended takes the latency of a read, and reports whether that shows a queue in the device. alone
 // says that no other read was ahead of it, and wanted that others wait for a larger depth.
 func (d *readDepth) ended(tookNs int64, alone, wanted bool) (congested bool) {
-	if (alone || tookNs < d.baseNs) && !rule.Off("READ_BASE") {
+	if alone || tookNs < d.baseNs {
 		d.baseNs = tookNs
 	}
-	congested = tookNs > readDelayNs+d.baseNs*3/2 && !rule.Off("READ_DEPTH")
+	congested = tookNs > readDelayNs+d.baseNs*3/2
 	if congested {
 		d.limit = max(d.limit-2, readDepthMin)
 	} else if wanted {
@@ -80,7 +79,7 @@ func (q *readQueue) pop(perTurn int) *raid.ReqRead {
 	switch {
 	case len(list) == 1:
 		delete(q.byVolume, vol)
-	case q.taken < perTurn || rule.Off("READ_TURNS"):
+	case q.taken < perTurn:
 		return r
 	default:
 		q.turns = append(q.turns, vol)

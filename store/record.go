@@ -2,7 +2,6 @@ package store
 
 import (
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -50,7 +49,7 @@ const bufferedBytesMax = 2 * streamedBytes
 // recordOf returns the disk's own record for a Prepare.
 func (d *Disk) recordOf(q *raid.ReqPrepare) *record {
 	r := d.records.copyOf(q.Rec)
-	if len(r.Blocks) < d.cfg.LongBlocks || (d.vols.pinned >= bufferedBytesMax && !rule.Off("BUFFER_BOUND")) {
+	if len(r.Blocks) < d.cfg.LongBlocks || d.vols.pinned >= bufferedBytesMax {
 		for i := range r.Blocks {
 			r.Blocks[i].Data = d.records.memory.Copy(r.Blocks[i].Data)
 		}
@@ -72,9 +71,7 @@ func (r *record) adoptBuffer(q *raid.ReqPrepare) bool {
 		return false
 	}
 	r.buffer = raid.Loan{Bytes: all, Done: q.Done}
-	if !rule.Off("BUFFER_KEPT") {
-		q.Done = nil
-	}
+	q.Done = nil
 	return true
 }
 

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A region moves to the chunk where long writes have put it, when the journal has a version of
@@ -61,7 +60,7 @@ func (p *applier) streamed() (fullest int, due bool) {
 // so be written twice.
 func (p *applier) selectStream() bool {
 	fullest, due := p.streamed()
-	if due && !rule.Off("LONG_FULLEST") {
+	if due {
 		p.turn = fullest - 1
 	}
 	return due
@@ -135,8 +134,8 @@ func (p *applier) targetPuts(a *applying, v *volume, at regionID, h *targetChunk
 		var last image
 		v.overlay.each(blockID{at.gen, at.extent, at.region*raid.BlocksPerRegion + block}, func(im image) {
 			switch {
-			case !im.alive() && !rule.Off("LONG_DEAD"):
-			case !p.mayApply(v, im.rec) && !rule.Off("LONG_EARLY"):
+			case !im.alive():
+			case !p.mayApply(v, im.rec):
 				ok = false
 			case last.rec == nil || im.rec.Seq > last.rec.Seq:
 				last = im
@@ -152,7 +151,7 @@ func (p *applier) targetPuts(a *applying, v *volume, at regionID, h *targetChunk
 			a.puts = append(a.puts, q)
 		}
 	}
-	if ok = ok && (len(a.inPlace) > inPlace || rule.Off("LONG_UNNAMED")); !ok {
+	if ok = ok && len(a.inPlace) > inPlace; !ok {
 		a.puts, a.inPlace = a.puts[:puts], a.inPlace[:inPlace]
 	}
 	return ok

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -163,7 +162,7 @@ func (c *checksums) regionSeqs(v *volume, sh *shard, job *regionsJob, n uint32) 
 			}
 		}
 		seq := min(p.rseq, job.req.S)
-		if p.bad && (!p.dated || (p.rseq == 0 && !rule.Off("BLANK_ROTS"))) {
+		if p.bad && (!p.dated || p.rseq == 0) {
 			seq = job.req.S
 		}
 		job.out[i] = max(job.out[i], seq)

@@ -3,8 +3,6 @@ package store
 import (
 	"bytes"
 	"fmt"
-
-	"clade/raid/rule"
 )
 
 // Reserve is called before Open reads a part of the journal into memory, where it may stay until
@@ -26,9 +24,6 @@ func (r Reserve) pages(n int) error {
 // releaseReplayMemory gives the records that outlast a replay their own memory. Each would
 // otherwise keep its whole journal group from being freed.
 func (vs *volumes) releaseReplayMemory() {
-	if rule.Off("REPLAY_COPY") {
-		return
-	}
 	for _, v := range vs.all {
 		v.log = append([]*record(nil), v.log...) // its spare capacity may refer to void records
 		v.logMemory = v.log[:cap(v.log)]

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -91,7 +90,7 @@ func (v *volume) givenUp(e *entry) bool {
 
 // strayed reports whether the disk has something from an epoch that does not count (A.4 Unsure). Nobody knows which regions that has changed.
 func (v *volume) strayed(r *raid.ReqStart) bool {
-	return r.Epoch > v.start && (v.commit > 0 || v.held.unfinished()) && raid.Void(r.Hist, v.start) && !rule.Off("VOID")
+	return r.Epoch > v.start && (v.commit > 0 || v.held.unfinished()) && raid.Void(r.Hist, v.start)
 }
 
 // whole reports whether a region is complete, and will stay so as long as the stream lasts. No Fill is as of a time before the disk joined. So a
@@ -159,7 +158,7 @@ func (h *held) begin() {
 func (h *held) unfinished() bool { return !h.ended && (h.given != nil || len(h.shards) > 0) }
 
 // emptied reports whether the disk was wiped and has not been filled since: it is complete up to nowhere.
-func (h *held) emptied() bool { return h.wiped && h.unfinished() && !rule.Off("EMPTIED") }
+func (h *held) emptied() bool { return h.wiped && h.unfinished() }
 
 // streamEntry returns a journal entry which says that a resync continues on a new stream, so that writes before it may be missing. It has the form of
 // a Start of the present epoch, which older releases ignore.

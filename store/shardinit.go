@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store/device"
 )
 
@@ -125,7 +124,7 @@ func (d *Disk) freshOn() (more bool, err error) {
 func (d *Disk) doWipe(out []raid.DiskReply, v *volume, r *raid.ReqWipe) []raid.DiskReply {
 	d.space.cancel(v.id, true)
 	d.closing.reopen(v)
-	if !v.wiping && !rule.Off("WIPE_TORN") {
+	if !v.wiping {
 		e := entry{kind: entryFence, vol: v.id, damaged: true, wiping: true}
 		v.redoFence(&e)
 		d.jrn.log(e)

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // doShards makes and deletes shards of a volume so that they match the state that its node has applied (A.3 Shards). Missing ones are made only if
@@ -42,7 +41,7 @@ func (d *Disk) doShards(out []raid.DiskReply, r *raid.ReqShards) []raid.DiskRepl
 		}
 	case v == nil && !d.space.stateFits(1, 0):
 		err = d.space.errState(r.Vol)
-	case v == nil || !v.damaged && rule.Off("T8"): // otherwise a Fence reports what is missing
+	case v == nil: // otherwise a Fence reports what is missing
 		v = d.vols.add(r.Vol) // so that a Fence finds the volume
 		e := entry{kind: entryFence, vol: r.Vol, damaged: true}
 		v.redoFence(&e)
@@ -91,7 +90,7 @@ func (v *volume) keeps(r *raid.ReqShards, rep raid.DiskReply) []raid.DiskReply {
 
 // ahead reports whether the disk was started for an epoch that a state has yet to learn of, or has forgotten: shards may have moved in it (T8).
 func (v *volume) ahead(r *raid.ReqShards) bool {
-	return v != nil && r.Active != 0 && v.start > r.Active && !rule.Off("T8")
+	return v != nil && r.Active != 0 && v.start > r.Active
 }
 
 // doMake makes shards for a volume that grows or moves, which may be new on this disk. They do not count until the next epoch names them.
@@ -125,7 +124,7 @@ func (d *Disk) doMake(out []raid.DiskReply, r *raid.ReqMake) []raid.DiskReply {
 			return out
 		}
 	}
-	if v = d.vols.find(r.Vol); r.New && v != nil && v.fence < r.Epoch && !rule.Off("T12") { // former owners must not take its word
+	if v = d.vols.find(r.Vol); r.New && v != nil && v.fence < r.Epoch { // former owners must not take its word
 		e := entry{kind: entryFence, vol: v.id, epoch: r.Epoch}
 		v.redoFence(&e)
 		d.jrn.log(e)

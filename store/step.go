@@ -4,7 +4,6 @@ import (
 	"fmt"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Step executes requests in the order in which their owners sent them, and returns the replies that need no sync; the others come from EndSync. nowNs
@@ -125,7 +124,7 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 	if v == nil {
 		return out // unknown here: its node has yet to apply its Create, or has applied its Delete
 	}
-	if e.Epoch < v.fence && !rule.Off("NO_FENCE") {
+	if e.Epoch < v.fence {
 		rep := d.nack(q, raid.NackFence, "")
 		rep.Fence = v.fence
 		return append(out, rep)
@@ -136,18 +135,15 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 	case *raid.ReqStart:
 		return d.doStart(out, v, r)
 	case *raid.ReqVerify:
-		if rule.Off("VERIFY_UNSTARTED") {
-			return append(out, d.reply(r, raid.RepVerified))
-		}
 	}
-	if e.Epoch == v.start && e.Epoch == v.fence && v.stream == 0 && !rule.Off("C22") {
+	if e.Epoch == v.start && e.Epoch == v.fence && v.stream == 0 {
 		// The disk was opened again while the connection stayed. It accepts nothing before Start, and says so: otherwise the owner would wait for
 		// ever for the answer to a Wipe, which may take any time.
 		rep := d.nack(q, raid.NackGap, "")
 		rep.EndSeq = v.durableEnd()
 		return append(out, rep)
 	}
-	if e.Epoch != v.start || e.Epoch != v.fence && !rule.Off("NO_FENCE") || (e.Stream != v.stream || v.stream == 0) && !rule.Off("C22") {
+	if e.Epoch != v.start || e.Epoch != v.fence || e.Stream != v.stream || v.stream == 0 {
 		return out // from a former stream: a later one has begun, or will (B: C22)
 	}
 	switch r := q.(type) {
@@ -179,14 +175,11 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 // doFence persists the promise to refuse older epochs, and the disk's judgement of itself, in one write (B: C26).
 func (d *Disk) doFence(out []raid.DiskReply, v *volume, r *raid.ReqFence) []raid.DiskReply {
 	if r.Epoch > v.fence {
-		e := entry{kind: entryFence, vol: v.id, epoch: r.Epoch, damaged: v.liar(r.Since) || v.without(r.Shards) && rule.Off("T8")}
+		e := entry{kind: entryFence, vol: v.id, epoch: r.Epoch, damaged: v.liar(r.Since)}
 		v.redoFence(&e)
 		d.space.cancel(v.id, true)
 		d.closing.reopen(v)
 		v.stream, v.acked, v.told = 0, 0, 0
-		if rule.Off("FENCE_VOLATILE") {
-			e.epoch = v.start
-		}
 		d.jrn.log(e)
 	}
 	without := v.without(r.Shards)
@@ -203,11 +196,11 @@ func (d *Disk) doFence(out []raid.DiskReply, v *volume, r *raid.ReqFence) []raid
 // without reports whether a live shard is missing: it never reads as zeros (B: C27). The owner of an epoch that is active knows which shards live.
 // Before that, the list may be of a state that has forgotten how shards have moved, and must not damage the disk for good (T8).
 func (v *volume) without(shards []raid.ShardRef) bool {
-	return len(v.lacks(shards)) > 0 && !rule.Off("C27")
+	return len(v.lacks(shards)) > 0
 }
 
 // liar reports whether the disk has lost a fence that it had promised when Raft last listed it as in sync (B: C26).
-func (v *volume) liar(since raid.Epoch) bool { return v.fence < since && !rule.Off("C26") }
+func (v *volume) liar(since raid.Epoch) bool { return v.fence < since }
 
 // doStart begins an active epoch, or a new stream in it. A disk that was away during the takeover gets no Fence, so Start judges it as well.
 func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid.DiskReply {
@@ -355,7 +348,7 @@ func (d *Disk) doFill(out []raid.DiskReply, v *volume, r *raid.ReqFill) []raid.D
 		v.filledTo = max(v.filledTo, r.S)
 	}
 	switch {
-	case r.Last && v.coverage.owed > 0 && len(r.Blocks) == 0 && !rule.Off("REFILL_VOLATILE"):
+	case r.Last && v.coverage.owed > 0 && len(r.Blocks) == 0:
 		d.closing = append(d.closing, r)                              // the next group begins a checkpoint
 		d.jrn.log(entry{kind: entryCommit, vol: v.id, seq: v.logged}) // the owner's credit depends on it
 	case r.Resync && !r.Last:
@@ -463,7 +456,7 @@ func (d *Disk) doRead(out []raid.DiskReply, v *volume, r *raid.ReqRead) []raid.D
 	if !d.reads.answer(&rep, r, v, p) {
 		return out
 	}
-	if d.reads.blind.suspected && d.checkDevice() != nil && !rule.Off("BLIND") {
+	if d.reads.blind.suspected && d.checkDevice() != nil {
 		if rep.Done != nil {
 			rep.Done()
 		}

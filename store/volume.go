@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // blockID identifies a block of a volume on this disk. It has no padding, so that maps can hash it in one piece.
@@ -180,13 +179,10 @@ func (v *volume) redoFence(e *entry) {
 
 // beyond reports whether the history in a Start declares a record void, and whether the history does not know its epoch.
 func (v *volume) beyond(r *record, hist []raid.HistRange) (void, unknown bool) {
-	if rule.Off("NO_TRUNC") || r.Epoch < v.start {
+	if r.Epoch < v.start {
 		return false, false
 	}
 	end, closed := raid.EndOf(hist, r.Epoch)
-	if rule.Off("TRUNC_BY_SEQ") && len(hist) > 0 {
-		end, closed = hist[len(hist)-1].End, true
-	}
 	return closed && r.Seq > end, !closed
 }
 
@@ -201,9 +197,7 @@ func (v *volume) redoStart(e *entry) {
 		for _, r := range v.log {
 			if void, _ := v.beyond(r, e.hist); void {
 				v.drop(r)
-				if !rule.Off("LONG_VOID") {
-					v.long.targets = nil // it may still be on its way to one of them
-				}
+				v.long.targets = nil // it may still be on its way to one of them
 				continue
 			}
 			keep = append(keep, r)
@@ -220,9 +214,6 @@ func (v *volume) redoStart(e *entry) {
 
 // filled is the effect of the last Fill of a resync: everything up to s that the disk was given is committed (B: C9).
 func (v *volume) filled(s raid.Seq) {
-	if rule.Off("FILL_NO_BASE") {
-		return
-	}
 	v.base = max(v.base, s)
 	v.raiseCommit(s)
 }
@@ -245,19 +236,6 @@ func (v *volume) kill(blocks []raid.Block, s raid.Seq) {
 			}
 		})
 	}
-	if !rule.Off("REPAIR_DROPS") || len(blocks) == 0 {
-		return
-	}
-	keep := v.log[:0]
-	for _, r := range v.log {
-		if r.Seq <= s {
-			v.drop(r)
-			continue
-		}
-		keep = append(keep, r)
-	}
-	clear(v.log[len(keep):])
-	v.log = keep
 }
 
 // redoWipe is the effect of a Wipe; the caller makes the pages again.

@@ -110,7 +110,7 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 		a = &applying{}
 	}
 	for range p.vols.active {
-		if n <= 0 && !rule.Off("APPLY_ROTATES") {
+		if n <= 0 {
 			break
 		}
 		p.turn++ // continue with the next volume, also in the next call
@@ -198,13 +198,10 @@ func (p *applier) applicable() int64 {
 // it is not parked (S23).
 func (p *applier) mayApply(v *volume, r *record) bool {
 	limit := v.durable
-	if rule.Off("C25") {
-		limit = v.commit
-	}
 	if p.space.find(v.id, true) != nil {
 		return false // its shards are being wiped
 	}
-	return (r.durable && r.Seq <= limit && r.parking == released) || rule.Off("APPLY_EARLY")
+	return r.durable && r.Seq <= limit && r.parking == released
 }
 
 // superseded returns a later record that overwrites a block and can be applied as well (S3), nil if
@@ -212,7 +209,7 @@ func (p *applier) mayApply(v *volume, r *record) bool {
 // the overlay until it is in place, and the journal keeps it until then (S4).
 func (p *applier) superseded(v *volume, r *record, id blockID) *record {
 	return v.overlay.last(id, func(im image) bool {
-		return im.rec.Seq > r.Seq && im.alive() && (p.mayApply(v, im.rec) || rule.Off("SUPERSEDED_EARLY"))
+		return im.rec.Seq > r.Seq && im.alive() && p.mayApply(v, im.rec)
 	})
 }
 
@@ -325,7 +322,7 @@ func (p *applier) giveBack(a *applying) {
 // settleApply waits for a job that writes in place, if there is one, and for all Fills of resyncs,
 // and ends them.
 func (d *Disk) settleApply() error {
-	for d.failed == nil && (d.applier.job != nil || len(d.applier.waiting) > 0) && !rule.Off("APPLY_PASSED") {
+	for d.failed == nil && (d.applier.job != nil || len(d.applier.waiting) > 0) {
 		job := d.applier.job
 		if job == nil {
 			job = d.applier.beginResyncFills()
@@ -354,7 +351,7 @@ func (p *applier) mustSettle(q raid.DiskRequest) bool {
 		}
 	case *raid.ReqFill:
 		placing := slices.ContainsFunc(p.job.apply.moves, func(m move) bool {
-			return m.v == v && m.id == regionID{shardID{r.Extent, r.Gen}, r.Region} && !rule.Off("LONG_FILL")
+			return m.v == v && m.id == regionID{shardID{r.Extent, r.Gen}, r.Region}
 		})
 		for i := range r.Blocks {
 			v.overlay.each(idOf(&r.Blocks[i]), func(im image) { placing = placing || im.rec.placing })
@@ -367,7 +364,7 @@ func (p *applier) mustSettle(q raid.DiskRequest) bool {
 // overwriting reports whether a Read wants an old version of a block that is being overwritten in
 // place now. Neither the block's checksum nor r would fit then (B: C14).
 func (p *applier) overwriting(v *volume, r *raid.ReqRead) bool {
-	if p.job == nil || rule.Off("READ_PASSED") {
+	if p.job == nil {
 		return false
 	}
 	for no := r.First; no < r.First+r.Count; no++ {
@@ -389,9 +386,6 @@ func (d *Disk) apply(n int) (bool, error) {
 	job, err := d.applier.begin(n, d.recordsFirst())
 	if job == nil {
 		return false, err
-	}
-	if d.pages.replaying && rule.Off("C11") {
-		job.dev = nil // as if the data in place could be trusted
 	}
 	d.endApply(job, job.Run(), false)
 	d.applier.giveBack(job.apply)

@@ -19,7 +19,6 @@ import (
 	"clade/cluster/poll"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const (
@@ -206,7 +205,7 @@ func (a *backupAgents) set(ctx context.Context, run *membership.RunRef) (*lowlev
 }
 
 func (a *backupAgents) secrets(w http.ResponseWriter, req *http.Request) {
-	if !callerOf(req.Context()).local && !rule.Off("B24") {
+	if !callerOf(req.Context()).local {
 		refuse(w, http.StatusForbidden, errors.New("a node gives out a repository's key only through its unix "+
 			"socket; run this on a node, or give the repository's URL, --key-file and --credentials"))
 		return

@@ -19,7 +19,6 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"clade/cluster/resolve"
-	"clade/raid/rule"
 )
 
 const (
@@ -200,7 +199,7 @@ func (b *bucket) listPrefix(ctx context.Context, prefix string, found func(strin
 
 // versionsOf returns the ids of an object's versions, newest first. Without locking, the id is "".
 func (b *bucket) versionsOf(ctx context.Context, name string) ([]string, error) {
-	if !b.locking || rule.Off("BACKUP_OLDEST") {
+	if !b.locking {
 		return []string{""}, nil
 	}
 	if ids, ok := b.versions.Load(name); ok {

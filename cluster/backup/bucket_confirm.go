@@ -9,8 +9,6 @@ import (
 	"strings"
 
 	"github.com/minio/minio-go/v7"
-
-	"clade/raid/rule"
 )
 
 // These checks confirm replies that a proxy could have sent as well: see bucket_replies.go.
@@ -29,7 +27,7 @@ func (b *bucket) confirmListed(ctx context.Context, name, sign string, fits func
 // confirmWrite needs no request if the ETag is the MD5 of the data. With some kinds of server-side
 // encryption, it is not.
 func (b *bucket) confirmWrite(ctx context.Context, name string, size int64, md5Hex, etag string) error {
-	if strings.EqualFold(etag, md5Hex) || rule.Off("BACKUP_CONFIRM_WRITE") {
+	if strings.EqualFold(etag, md5Hex) {
 		return nil
 	}
 	return b.confirmListed(ctx, name, "it reports success, but the object is missing",
@@ -41,7 +39,7 @@ func (b *bucket) confirmContents(ctx context.Context, name string, body *io.Read
 	const objectMagic = "age-encryption.org/"
 	const countedBytesMax = 1 << 20 // a reply need not state its length
 	start, err := peek(body, int64(len(objectMagic)))
-	if err != nil || string(start) == objectMagic || rule.Off("BACKUP_CONFIRM_READ") {
+	if err != nil || string(start) == objectMagic {
 		return err
 	}
 	if start, err = peek(body, countedBytesMax); err != nil {

@@ -14,8 +14,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"clade/raid/rule"
 )
 
 var (
@@ -128,7 +126,7 @@ func (t faultTransport) send(req *http.Request) (*http.Response, error) {
 		return nil, &busyError{fmt.Sprint("status ", resp.StatusCode), retryAfter(resp.Header)}
 	}
 	resp.Body = replyBody{resp.Body}
-	if err := checkReply(req, resp); err != nil && !rule.Off("BACKUP_FOREIGN") {
+	if err := checkReply(req, resp); err != nil {
 		_ = resp.Body.Close()
 		return nil, err
 	}

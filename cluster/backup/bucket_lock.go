@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"clade/raid/rule"
 )
 
 // errGovernance concerns objects that were written without --lock, and so got the bucket's default.
@@ -61,7 +59,7 @@ func (b *bucket) setLock(ctx context.Context, name, version string, want objectL
 	options := minio.PutObjectRetentionOptions{Mode: &want.mode, RetainUntilDate: &want.until, VersionID: version,
 		GovernanceBypass: bypass}
 	refused := b.explain("lock", name, b.s3.PutObjectRetention(ctx, b.name, b.prefix+name, options))
-	if unanswered(refused) || (refused == nil && rule.Off("BACKUP_CONFIRM_LOCK")) {
+	if unanswered(refused) {
 		return objectLock{}, refused
 	}
 	has, err := b.readLock(ctx, name, version)

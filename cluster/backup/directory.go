@@ -13,8 +13,6 @@ import (
 	"strings"
 	"syscall"
 	"time"
-
-	"clade/raid/rule"
 )
 
 // directory is a store in a file system. Objects are encrypted, so the umask decides their mode.
@@ -56,7 +54,7 @@ func (d directory) within(ctx context.Context, operation func(*os.Root) error) e
 func (d directory) put(ctx context.Context, name string, p *payload, _ time.Time) error {
 	return d.within(ctx, func(root *os.Root) error {
 		_, err := root.Stat(markerName)
-		if errors.Is(err, fs.ErrNotExist) && name != markerName && !rule.Off("BACKUP_MOUNTED") {
+		if errors.Is(err, fs.ErrNotExist) && name != markerName {
 			return noRepository(string(d)) // do not fill the disk below the mount point
 		}
 		if err := root.MkdirAll(path.Dir(name), 0o777); err != nil {

@@ -10,8 +10,6 @@ import (
 	"path"
 	"strings"
 	"time"
-
-	"clade/raid/rule"
 )
 
 // loneFaultPatience limits the wait for the marker, and for a manifest that alone is failing. They
@@ -29,7 +27,7 @@ func (r *Repository) get(ctx context.Context, into *bytes.Buffer, name string, l
 	failsAlone := true
 	err := Retry(ctx, func() error {
 		err := r.read(ctx, into, name, limit)
-		if errors.Is(err, fs.ErrNotExist) && name != markerName && !rule.Off("BACKUP_MISSING") {
+		if errors.Is(err, fs.ErrNotExist) && name != markerName {
 			if err = r.checkMounted(ctx, name); err == nil {
 				err = r.read(ctx, into, name, limit)
 			}

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"clade/cluster/refusal"
-	"clade/raid/rule"
 )
 
 // Query selects backups. Empty fields match all.
@@ -95,7 +94,7 @@ func Find(all []Series, q Query) (Backup, error) {
 	case len(choices) > 1 && !q.names(best):
 		return Backup{}, refusal.New(seriesAdvice(choices),
 			"the repository has backups of several volumes or groups named %q", name)
-	case doubt.Run != "" && !rule.Off("BACKUP_NO_FALLBACK"):
+	case doubt.Run != "":
 		return Backup{}, fmt.Errorf("%s; the newest readable backup before it is %s@%s",
 			doubt.Damage, name, best.Stamp())
 	}

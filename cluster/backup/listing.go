@@ -8,8 +8,6 @@ import (
 	"io/fs"
 	"slices"
 	"strings"
-
-	"clade/raid/rule"
 )
 
 // listing is the objects that a series had at one time, and the means to read them.
@@ -139,7 +137,7 @@ func (l *listing) checkNumbers(highest uint64) error {
 	for name := range l.sizes {
 		run, number, _ := splitName(name)
 		reused := seen[number] != "" && seen[number] != run
-		if (number > highest || reused) && !rule.Off("BACKUP_DIVERGED") {
+		if number > highest || reused {
 			return fmt.Errorf("%w: unexpected run %s", ErrDiverged, l.path(run))
 		}
 		seen[number] = run

@@ -11,8 +11,6 @@ import (
 
 	"github.com/minio/minio-go/v7"
 	"golang.org/x/sync/errgroup"
-
-	"clade/raid/rule"
 )
 
 // lockDate returns until when a run locks its objects. Extending costs a request for each object of
@@ -40,7 +38,7 @@ func (x *run) renewsLocks(m *Manifest) bool {
 
 // extendLocks makes m.LockedUntil true for the older objects that its backups need (B20).
 func (x *run) extendLocks(ctx context.Context, m *Manifest) error {
-	if x.lock == 0 || rule.Off("BACKUP_EXTEND") {
+	if x.lock == 0 {
 		return nil
 	}
 	needed := nameSet{}

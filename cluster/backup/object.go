@@ -12,8 +12,6 @@ import (
 
 	"filippo.io/age"
 	"github.com/klauspost/compress/zstd"
-
-	"clade/raid/rule"
 )
 
 // Every object is an age file that contains a zstd stream. The stream begins with a skippable frame
@@ -77,7 +75,7 @@ func (r *Repository) unseal(into *bytes.Buffer, name string, stored io.Reader, l
 	if _, err := io.ReadFull(decrypted, got); err != nil {
 		return err
 	}
-	if !bytes.Equal(got, want) && !rule.Off("BACKUP_NAME") {
+	if !bytes.Equal(got, want) {
 		return errors.New("it has the contents of another object")
 	}
 	z := r.decoders.Get().(*zstd.Decoder)
@@ -158,7 +156,7 @@ func (r *Repository) delete(ctx context.Context, name string) error {
 	r.beat()
 	return Retry(ctx, func() error {
 		err := r.store.delete(ctx, name)
-		if b, ok := r.store.(*bucket); ok && err == nil && !rule.Off("BACKUP_CONFIRM_DELETE") {
+		if b, ok := r.store.(*bucket); ok && err == nil {
 			return b.confirmDeleted(ctx, name)
 		}
 		return err

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"time"
-
-	"clade/raid/rule"
 )
 
 // clockTolerance is how far a backup's time may be ahead of this machine's clock.
@@ -28,7 +26,6 @@ func NewestFirst(a, b Backup) int {
 	byTime, byLog := b.Time.Compare(a.Time), logOrder(b, a)
 	doubtA, doubtB := a.inFuture() && !a.continued, b.inFuture() && !b.continued
 	switch {
-	case rule.Off("BACKUP_FUTURE"):
 	case a.Series == b.Series:
 		return cmp.Compare(b.Run, a.Run)
 	case byLog != 0 && (a.inFuture() || b.inFuture()),

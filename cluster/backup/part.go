@@ -11,8 +11,6 @@ import (
 	"strings"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
-	"clade/raid/rule"
 )
 
 var zeroBlock [BlockBytes]byte
@@ -36,7 +34,7 @@ func (w *partWriter) add(blocks []uint64, data []byte) error {
 		switch {
 		case !bytes.Equal(data[i*BlockBytes:][:BlockBytes], zeroBlock[:]):
 			return w.data
-		case w.stored.Contains(blocks[i]) && !rule.Off("BACKUP_ZEROS"):
+		case w.stored.Contains(blocks[i]):
 			return w.zeros
 		}
 		return nil

@@ -1,10 +1,6 @@
 package backup
 
-import (
-	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
-	"clade/raid/rule"
-)
+import "github.com/RoaringBitmap/roaring/v2/roaring64"
 
 // smallPartsMax is how many small parts a volume keeps before older ones are merged.
 const smallPartsMax = 64
@@ -52,7 +48,7 @@ func (p *plan) keep(layer []part, damaged func(Object) bool) (kept []Object) {
 		covered.Or(all)
 		switch {
 		case live.IsEmpty():
-		case damaged(x.Object) && !rule.Off("BACKUP_REPAIR"), p.compacts(live.GetCardinality(), all.GetCardinality()):
+		case damaged(x.Object), p.compacts(live.GetCardinality(), all.GetCardinality()):
 			read.Or(live)
 		default:
 			data := x.Data.set()
@@ -74,7 +70,7 @@ func (p *plan) compacts(live, total uint64) bool {
 		p.smallParts++
 		wasteful = wasteful || p.smallParts > smallPartsMax
 	}
-	if !wasteful || (live > p.budget && !rule.Off("BACKUP_BUDGET")) {
+	if !wasteful || live > p.budget {
 		return false
 	}
 	p.budget -= live

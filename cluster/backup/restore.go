@@ -10,8 +10,6 @@ import (
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
 	"golang.org/x/sync/semaphore"
-
-	"clade/raid/rule"
 )
 
 // A restore is a pipeline of three stages, which all see the parts in the same order: walk starts
@@ -111,11 +109,9 @@ func await[T any](ctx context.Context, result <-chan T) (value T, _ error) {
 	}
 }
 
-func (x *restorer) salvages() bool { return x.to.Salvage || rule.Off("BACKUP_GAPS") }
-
 // tolerate drops an error that a salvage ignores.
 func (x *restorer) tolerate(err error) error {
-	if errors.Is(err, ErrDamaged) && x.salvages() {
+	if errors.Is(err, ErrDamaged) && x.to.Salvage {
 		return nil
 	}
 	return err
@@ -133,12 +129,12 @@ func (x *restorer) walk(ctx context.Context, layers []Layer, downloading chan<- 
 		parts, err := await(ctx, indexes[0])
 		indexes = indexes[1:]
 		if err == nil && parts == nil {
-			parts, err = x.from.rebuildIndex(ctx, layer, x.size, x.salvages())
+			parts, err = x.from.rebuildIndex(ctx, layer, x.size, x.to.Salvage)
 		}
 		if err != nil {
 			return err
 		}
-		x.complete = len(parts) == len(layer.Parts) || rule.Off("BACKUP_STALE")
+		x.complete = len(parts) == len(layer.Parts)
 		for _, p := range parts {
 			if err := x.start(ctx, p, downloading); err != nil {
 				return err
@@ -293,7 +289,7 @@ func (x *restorer) retire(ctx context.Context, writing <-chan *partCopy) error {
 		x.memory.Release(c.memoryBytes())
 		unrecorded += len(c.data)
 		due := uint64(unrecorded) >= x.from.partBlocks*BlockBytes/2
-		intact := c.checkpoint != 0 && (x.lost.IsEmpty() || rule.Off("BACKUP_CHECKPOINT"))
+		intact := c.checkpoint != 0 && x.lost.IsEmpty()
 		if x.to.Checkpoint != nil && due && intact {
 			if err := x.to.Checkpoint(ctx, c.checkpoint); err != nil {
 				return err

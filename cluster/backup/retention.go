@@ -4,8 +4,6 @@ import (
 	"maps"
 	"slices"
 	"time"
-
-	"clade/raid/rule"
 )
 
 const day = 24 * time.Hour
@@ -24,7 +22,7 @@ func (k Keep) apply(list []Retained, now time.Time) (out []Retained) {
 		} else if b.Expired.IsZero() {
 			b.Expired = now
 		}
-		inGrace := now.Sub(b.Expired).Abs() < day && !rule.Off("BACKUP_GRACE")
+		inGrace := now.Sub(b.Expired).Abs() < day
 		if b.Expired.IsZero() || inGrace {
 			out = append(out, b)
 		}

@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/poll"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // How long a failing request is repeated. errors.go decides which failures qualify.
@@ -61,7 +60,7 @@ func (e *abandonedError) Unwrap() error { return e.cause }
 func patience(ctx context.Context, err error) time.Duration {
 	_, long := longJob(ctx)
 	switch {
-	case err == nil, errors.As(err, new(*abandonedError)), rule.Off("BACKUP_RETRY"):
+	case err == nil, errors.As(err, new(*abandonedError)):
 		return 0
 	case long && (Temporary(err) || errors.Is(err, ErrNoRepository)): // a NAS may be mounted again
 		return OutageMax

@@ -10,8 +10,6 @@ import (
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
-
-	"clade/raid/rule"
 )
 
 // Source is a snapshot of one volume.
@@ -129,7 +127,7 @@ func (x *run) history(ctx context.Context) []Retained {
 	list := slices.Clone(x.previous.Retained)
 	for _, v := range x.previous.Volumes {
 		if !slices.ContainsFunc(x.job.Members, func(m Member) bool { return m.Serial == v.Serial }) {
-			list[len(list)-1].Final = !rule.Off("BACKUP_FINAL")
+			list[len(list)-1].Final = true
 		}
 	}
 	return x.markDamaged(ctx, list)
@@ -169,7 +167,7 @@ func (x *run) commit(ctx context.Context, m *Manifest) error {
 			x.result.Backups++
 		}
 	}
-	if err := x.job.Commit(ctx, &x.result); err != nil && !rule.Off("BACKUP_COMMIT_FIRST") {
+	if err := x.job.Commit(ctx, &x.result); err != nil {
 		return err
 	}
 	return nil
@@ -188,7 +186,7 @@ func (x *run) leftovers(ctx context.Context) (map[string][]Layer, error) {
 	found := map[string][]Layer{}
 	for _, name := range slices.Sorted(maps.Keys(x.sizes)) {
 		layer := Layer{Index: Object{name, x.sizes[name]}}
-		safe := x.uncommitted(name) || rule.Off("BACKUP_ADOPT_ABOVE")
+		safe := x.uncommitted(name)
 		if !safe || !strings.Contains(name, "/index-") || !layer.Index.valid() || x.fault(layer.Index) != nil {
 			continue
 		}
@@ -199,7 +197,7 @@ func (x *run) leftovers(ctx context.Context) (map[string][]Layer, error) {
 			return nil, err
 		}
 		same := slices.ContainsFunc(x.job.Members, func(m Member) bool {
-			return m.Serial == contents.Serial && (m.Snapshot == contents.Snapshot || rule.Off("BACKUP_ADOPT_SAME"))
+			return m.Serial == contents.Serial && m.Snapshot == contents.Snapshot
 		})
 		for _, p := range contents.Parts {
 			if same && x.fault(p.Object) == nil {
@@ -260,9 +258,8 @@ func (x *run) planMember(ctx context.Context, m Member, adopted []Layer) (planne
 	p, kept, err := x.plan(ctx, m, base, adopted)
 	if errors.Is(err, ErrNoBase) || errors.Is(err, ErrDamaged) {
 		base.Snapshot = ""
-		if !rule.Off("BACKUP_FULL") { // B21: old data would show through the snapshot's holes
-			base.Layers = nil
-		}
+		// B21: old data would show through the snapshot's holes
+		base.Layers = nil
 		p, kept, err = x.plan(ctx, m, base, adopted)
 	}
 	x.result.Full = x.result.Full || base.Snapshot == ""

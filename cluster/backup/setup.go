@@ -12,8 +12,6 @@ import (
 	"time"
 
 	"github.com/minio/minio-go/v7"
-
-	"clade/raid/rule"
 )
 
 // Init prepares a repository for use, and returns its key. It creates the repository and the key
@@ -39,7 +37,7 @@ func InitAsking(ctx context.Context, c Config, keyFile string, confirm func(miss
 	}
 	err = r.present(ctx)
 	if errors.Is(err, ErrNoRepository) && !c.ReadOnly {
-		if !newKey && !c.Create && !rule.Off("BACKUP_SAVED_KEY") {
+		if !newKey && !c.Create {
 			// A saved key belongs to a repository, so an empty location is probably the wrong one.
 			err := r.tryManifests(ctx)
 			if errors.Is(err, ErrNoRepository) {
@@ -113,7 +111,7 @@ func (r *Repository) hashMarker(ctx context.Context) (string, error) {
 
 // checkID notices another repository at the location, such as one below a lost mount (B25).
 func (r *Repository) checkID(ctx context.Context) error {
-	if r.id == "" || rule.Off("BACKUP_ID") {
+	if r.id == "" {
 		return nil
 	}
 	id, err := r.ID(ctx)

@@ -9,8 +9,6 @@ import (
 	"math"
 	"slices"
 	"strings"
-
-	"clade/raid/rule"
 )
 
 // nameSet holds names of objects, relative to their series.
@@ -26,7 +24,7 @@ func (s nameSet) add(m *Manifest) {
 // sweep deletes the objects of lower runs that no retained backup needs. Later runs refer only to
 // objects that m needs or that are newer, so a sweep is safe however late it happens (B4).
 func (x *run) sweep(ctx context.Context, m *Manifest) error {
-	if x.job.Pinned && !rule.Off("BACKUP_PINNED") {
+	if x.job.Pinned {
 		return nil
 	}
 	l, err := x.listSeries(ctx, x.id)
@@ -43,13 +41,13 @@ func (x *run) sweep(ctx context.Context, m *Manifest) error {
 		case err == nil:
 			needed.add(kept)
 		case errors.Is(err, fs.ErrNotExist) && !b.Expired.IsZero(): // see forget
-		case !rule.Off("BACKUP_UNREADABLE"): // B5
+		default: // B5
 			return fmt.Errorf("nothing was deleted, because the backup of %s is unreadable: %w", stamp(b.Time), err)
 		}
 	}
 	_, committed, _ := splitName(m.Run)
 	for name := range l.sizes {
-		if _, number, _ := splitName(name); number >= committed && !rule.Off("BACKUP_LOWER_RUNS") {
+		if _, number, _ := splitName(name); number >= committed {
 			needed[name] = true
 		}
 	}
@@ -61,7 +59,7 @@ func (x *run) sweep(ctx context.Context, m *Manifest) error {
 func (l *listing) deleteExcept(ctx context.Context, needed nameSet) (locked error) {
 	for _, run := range l.runs() {
 		name := manifestName(run)
-		if needed[name] || rule.Off("BACKUP_MANIFESTS_FIRST") {
+		if needed[name] {
 			continue
 		}
 		err := l.delete(ctx, l.path(name))

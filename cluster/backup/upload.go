@@ -9,8 +9,6 @@ import (
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
 	"golang.org/x/sync/errgroup"
-
-	"clade/raid/rule"
 )
 
 const (
@@ -77,7 +75,7 @@ func (u *uploader) sendPart(ctx context.Context, buffer *pagedBuffer) error {
 	u.plan.dataBlocks += w.data.GetCardinality()
 	u.sending.Go(func() error {
 		err := u.run.put(ctx, u.run.path(name), buffer, u.run.lockUntil)
-		if err != nil && !rule.Off("BACKUP_DURABLE") {
+		if err != nil {
 			return err
 		}
 		u.run.result.UploadedBytes += uint64(buffer.size)

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // An attach or detach takes three steps at the node that was asked. Raft decides it, whether or not
@@ -137,8 +136,7 @@ func fenceStep(n *Node, a *adminOpen) {
 	switch {
 	case v == nil: // it was deleted
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
-	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < backupWaitNs &&
-		!rule.Off("DETACH_UNCOPIED"):
+	case mine && !n.front.Copies.Know(r.Index, v.Conf.Data.Layout.M) && n.now-a.fence.appliedNs < backupWaitNs:
 	case fencedByState(s, v.Conf) || v.Fenced(n.front):
 		n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 	case v.Conf.Data.Owner == n.opt.ID || !s.OwnerLives(v.Conf.Data):
@@ -160,10 +158,10 @@ func fenceStep(n *Node, a *adminOpen) {
 // has fenced the disks, unless it has released the volume.
 func fencedByState(s *membership.State, v *membership.Volume) bool {
 	d := v.Data
-	if v.Strict && !rule.Off("DETACH_STRICT") {
+	if v.Strict {
 		return d.LastActive == 0 || (d.Active && d.Released == d.Epoch)
 	}
-	return !s.OwnerLives(d) || !d.Active || rule.Off("DETACH_UNASKED")
+	return !s.OwnerLives(d) || !d.Active
 }
 
 // unfenced is the reply to an attach or detach that has applied, and could not be confirmed.

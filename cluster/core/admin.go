@@ -16,7 +16,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // adminTable holds the operators' requests in progress at this node.
@@ -423,7 +422,7 @@ func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
 	if !a.req.DryRun || !a.req.AfterClones {
 		err = cmp.Or(c.CheckClones(s), err)
 	}
-	if err != nil && !rule.Off("PARENT_STAYS") {
+	if err != nil {
 		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
 		n.adminEnd(a.req, wire.Failed(err))
 		return

@@ -9,7 +9,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/health"
-	"clade/raid/rule"
 )
 
 // DiskNotes takes the notes on the local disks, and adds their speed and LeftOut. It proposes
@@ -107,7 +106,7 @@ func referenceFor(s *membership.State, d *membership.Disk, known []raid.DiskHeal
 	for _, h := range known {
 		switch peer := s.Disk(h.Disk); {
 		case peer == nil || peer.ID == d.ID || h.WriteNs == 0 || h.Persistent:
-		case peer.Class != d.Class && !rule.Off("P8"):
+		case peer.Class != d.Class:
 		case peer.Node == d.Node:
 			local = append(local, h.DiskSpeed)
 		default:

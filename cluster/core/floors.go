@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // floorsEveryNs is how often a node notes the floors of its volumes. It proposes them one period
@@ -35,7 +34,7 @@ func (k *floorKeeper) step(out *outlet, vols volumes, wallMs int64) {
 		k.noted = vols.raisedFloors(s, wallMs)
 		k.notedNs = out.now
 	}
-	if count := min(len(k.due), membership.FloorsPerCommand); count > 0 && !rule.Off("FLOOR_RECORDED") {
+	if count := min(len(k.due), membership.FloorsPerCommand); count > 0 {
 		_, _ = out.proposeUnordered(&membership.RaiseFloors{Floors: k.due[:count]})
 		k.due = k.due[count:]
 	}

@@ -10,7 +10,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // groupDuty connects the coordinator of groups, which runs on the leader, with operators, Raft and
@@ -63,7 +62,7 @@ func (d *groupDuty) ask(n *Node, r wire.AdminRequest, lead raid.NodeID) {
 // refuses such a request, so this node must not execute it after a later election.
 func (t *adminTable) forgetForwardedGroupRequests(self raid.NodeID) {
 	t.open = slices.DeleteFunc(t.open, func(a adminOpen) bool {
-		return a.req.Kind == wire.KindGroup && a.req.From != self && !rule.Off("G12_ONCE")
+		return a.req.Kind == wire.KindGroup && a.req.From != self
 	})
 }
 

@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // making tracks the shards that a local disk makes for a volume (membership.PendingShards).
@@ -58,7 +57,7 @@ func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *me
 		switch {
 		case t.keeps(s, d, v.ID):
 			m.why = fmt.Sprintf("disk %d holds orphaned data of the volume: see clade status", d)
-		case m.made && g.Index != 0 && !t.copies.Know(g.Index, v.Conf.MaxParity()) && !rule.Off("T10"):
+		case m.made && g.Index != 0 && !t.copies.Know(g.Index, v.Conf.MaxParity()):
 			// It waits (T10): the cluster may have to be recovered from such a backup.
 		case m.made && (m.askedNs == 0 || nowNs-m.askedNs >= grownAgainNs):
 			m.askedNs = nowNs

@@ -5,7 +5,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // histories notices when this node and a peer have applied different commands. Nodes send their
@@ -39,7 +38,7 @@ func (n *Node) History() *wire.History {
 // isReverted reports whether a peer has continued from an image that predates the upgrade to
 // CapHistories. It has no marks, so only the log can tell, until that is compacted.
 func (n *Node) isReverted(h *wire.History) bool {
-	if h.LastEntry == 0 || !n.State().Has(membership.CapHistories) || rule.Off("HISTORY_REVERTED") {
+	if h.LastEntry == 0 || !n.State().Has(membership.CapHistories) {
 		return false
 	}
 	own := n.group.EntrySum(h.Own.History.Last.Index)
@@ -62,7 +61,7 @@ func (n *Node) sendHistory(to ...raid.NodeID) {
 // announceHistory is called when commands have applied, before the node sends anything else.
 func (n *Node) announceHistory() {
 	t, own := &n.histories, n.State().History()
-	if last := len(own.Marks) - 1; last >= 0 && own.Marks[last].Index != t.announced && !rule.Off("HISTORY_LATER") {
+	if last := len(own.Marks) - 1; last >= 0 && own.Marks[last].Index != t.announced {
 		t.announced = own.Marks[last].Index
 		n.sendHistory(n.peers.conn...)
 	}
@@ -72,7 +71,7 @@ func (n *Node) announceHistory() {
 // so peers that are ahead cannot notice if it takes another course.
 func (n *Node) recheckHistories() {
 	for _, id := range n.peers.conn {
-		if h := n.histories.peers[id]; h != nil && !rule.Off("HISTORY_LATER") {
+		if h := n.histories.peers[id]; h != nil {
 			n.compareHistory(id, h)
 		}
 	}
@@ -88,7 +87,7 @@ func (n *Node) compareHistory(from raid.NodeID, h *wire.History) {
 	s := n.State()
 	row := s.Node(from)
 	gone := s.Former(from) || (row != nil && row.Successor != 0)
-	if gone && !rule.Off("HISTORY_REMOVED") {
+	if gone {
 		return
 	}
 	n.judgeHistory(h)
@@ -114,10 +113,9 @@ func (n *Node) judgeHistory(h *wire.History) {
 	case d != nil:
 	case n.group.Stopped() != nil: // the state may be incomplete
 		return
-	case s.History().Diverges(h.Own.History) && !rule.Off("HISTORY_COMPARE"), n.isReverted(h):
+	case s.History().Diverges(h.Own.History), n.isReverted(h):
 		d = membership.NewDivergence(n.History().Own, h.Own)
-	case told != nil && !s.Retired(told.Restored.Witness) && !s.Retired(told.Original.Witness) &&
-		!rule.Off("HISTORY_SPREAD"):
+	case told != nil && !s.Retired(told.Restored.Witness) && !s.Retired(told.Original.Witness):
 		d = told.With(s.History(), n.History().Own.Nodes...)
 	default:
 		return
@@ -131,9 +129,7 @@ func (n *Node) judgeHistory(h *wire.History) {
 		return
 	}
 	n.halt(d)
-	if !rule.Off("HISTORY_DURABLE") {
-		n.ready.Meta = append(n.ready.Meta, MetaWrite{ID: n.ready.ids.next(), Divergence: d.Encode()})
-	}
+	n.ready.Meta = append(n.ready.Meta, MetaWrite{ID: n.ready.ids.next(), Divergence: d.Encode()})
 	n.sendHistory(n.peers.conn...)
 }
 

@@ -5,7 +5,6 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A lag check replaces a barrier on a node that is up to date, and writes nothing. The first
@@ -35,7 +34,7 @@ func countLogEnd(n *Node, r wire.AdminRequest, from raid.NodeID, reply wire.Admi
 	if i < 0 {
 		return
 	}
-	if reply.Err != "" || (reply.Applied > view.Applied && !rule.Off("LAG_CHECK")) {
+	if reply.Err != "" || reply.Applied > view.Applied {
 		n.adminEnd(r, wire.AdminReply{Err: "this node may lag behind its cluster"})
 		return
 	}

@@ -15,7 +15,6 @@ import (
 	"clade/raid"
 	"clade/raid/backoff"
 	"clade/raid/owner"
-	"clade/raid/rule"
 )
 
 // leaderDuty is what the leader does about the others' health, and what every node does for it.
@@ -309,7 +308,7 @@ func (l *leaderDuty) standStep(nowNs int64, g *consensus.Group) {
 	if lead, _ := g.Leader(); lead != 0 || nowNs-l.stoodNs < l.standNs {
 		return
 	}
-	if nowNs-l.beganNs < awaitVotersNs && l.peers.lacksVoter(g) && !rule.Off("AWAIT_VOTERS") {
+	if nowNs-l.beganNs < awaitVotersNs && l.peers.lacksVoter(g) {
 		return
 	}
 	l.stoodNs, l.standNs = nowNs, backoff.New(standAgainNs, math.MaxInt64).Next(l.standNs)

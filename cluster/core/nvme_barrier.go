@@ -7,7 +7,6 @@ import (
 	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/report"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // nvmeRetryNs is when a proposal counts as lost.
@@ -67,7 +66,7 @@ func (x *nvmeFront) passBarrier() {
 	grown := func(v *volume) bool { return v.nvme.sizeIsCurrent() }
 	x.growing = slices.DeleteFunc(x.growing, grown)
 	b.growing = slices.DeleteFunc(b.growing, grown)
-	if x.informed() && b.applied && (len(b.growing) == 0 || rule.Off("N9_GROWING")) {
+	if x.informed() && b.applied && len(b.growing) == 0 {
 		x.target.BarrierPassed(x.out.now, b.id)
 		*b = nvmeBarrier{}
 	}

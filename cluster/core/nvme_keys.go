@@ -6,7 +6,6 @@ import (
 	"clade/cluster/core/lease"
 	"clade/cluster/core/nvme"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // A host's old keys expire once it has authenticated with its new key, and no path uses an old one
@@ -47,7 +46,7 @@ func (x *nvmeFront) expireKeys(own *lease.Lease) {
 			continue
 		}
 		change.quiet++
-		if !known || !own.Valid(x.out.now) || (users[h.Name] && !rule.Off("N15_IN_USE")) {
+		if !known || !own.Valid(x.out.now) || users[h.Name] {
 			change.quiet = 0
 		}
 		x.keys.hosts[h.Name] = change
@@ -75,7 +74,7 @@ func (e *keyExpiry) follow(hosts membership.Hosts, used map[string]nvme.Key) {
 			return true
 		}
 		current, err := nvme.ParseKey(h.NVMe.Key)
-		return err != nil || (!current.Equal(change.key) && !rule.Off("N15_NEW_KEY"))
+		return err != nil || !current.Equal(change.key)
 	})
 }
 

@@ -9,7 +9,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // peerTable holds the peers that are connected.
@@ -132,7 +131,7 @@ func (p *peerTable) control(s *membership.State, to raid.NodeID, m *wire.PeerMes
 	if noMember || cannotAnswer {
 		return // the receiver is no member, or has no process that could answer a heartbeat
 	}
-	if via := cmp.Or(detour, p.via(to)); via != 0 && !rule.Off("L2") {
+	if via := cmp.Or(detour, p.via(to)); via != 0 {
 		c := *m
 		c.Relay = &wire.Relay{From: p.self, To: to}
 		p.send(via, &c)

@@ -9,7 +9,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // poolGrowth is how the owner of a volume creates and enlarges its pool (membership.Pool).
@@ -150,7 +149,7 @@ func (v *volume) poolStep(s *membership.State, reach func() raid.DiskSet, book *
 	case want.MostMiB == 0:
 	case !p.due(out.now, c):
 		return
-	case p.othersShort && !v.Map.NearlyFull() && !rule.Off("GROWTH_YIELDS"):
+	case p.othersShort && !v.Map.NearlyFull():
 		// Growing in advance would take back the space that this volume may just have released.
 	default:
 		if (v.Map.Receiving() || v.Map.Replica() || want.Optional) && p.reservedMiB > 0 {
@@ -180,7 +179,7 @@ func (v *volume) partHangs(nowNs int64, works raid.DiskSet, book *peerBook) bool
 		return true
 	case len(awaited) == 0:
 		return false
-	case v.shardsRefused(nowNs, book) || rule.Off("SLOW_PART"):
+	case v.shardsRefused(nowNs, book):
 		return true
 	case awaited.SubsetOf(v.Conf.Data.InSync()):
 		waits = partWaitsForMembers

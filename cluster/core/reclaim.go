@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // When hosts' writes leave a volume short of space, space is reclaimed in one order for the whole
@@ -130,7 +129,7 @@ func (r *reclaimer) skipSlowShrinks(nowNs int64, pools []poolView) {
 			sinceNs = nowNs
 		}
 		r.awaitedNs[p.conf.ID()] = sinceNs
-		if nowNs-sinceNs > shrinkWaitNs && !rule.Off("RECLAIM_SLOW_SHRINK") {
+		if nowNs-sinceNs > shrinkWaitNs {
 			p.Offer = wire.Offer{}
 		}
 	}
@@ -211,7 +210,7 @@ func (g *poolGrowth) relieve(nowNs int64, v *front.Volume, pools []poolView, log
 	}
 	// A growth that waits for a disk is no reason for a full transfer.
 	waits := g.waitsForOthers(nowNs, v.Conf, pools, wire.ReclaimPoints) || v.Conf.Growth != nil
-	if v.Space != nil && !v.Space.Relieves && (stalled || !waits || rule.Off("RECLAIM_POINTS")) {
+	if v.Space != nil && !v.Space.Relieves && (stalled || !waits) {
 		v.Map.ReleasePoints(log)
 	}
 }
@@ -251,9 +250,6 @@ func neediest(s *membership.State, pools []poolView) (needy, giver *poolView) {
 
 // nextToGive returns the volume whose turn it is to release space for the needy one, or nil.
 func nextToGive(pools []poolView, needy *poolView) (next *poolView) {
-	if rule.Off("RECLAIM_OTHERS") {
-		return nil
-	}
 	for i := range pools {
 		p := &pools[i]
 		if p.conf.ID() == needy.conf.ID() || p.Offer.Step == 0 || needy.goesFirst(p.Offer.Step) {
@@ -279,7 +275,7 @@ func (p *poolView) goesFirst(step wire.ReclaimStep) bool {
 // waitsForOthers reports whether a short volume defers a step of its own, because another volume
 // may release space at a smaller cost, or has just done so.
 func (g *poolGrowth) waitsForOthers(nowNs int64, v *membership.Volume, pools []poolView, own wire.ReclaimStep) bool {
-	if v.Growth != nil || rule.Off("RECLAIM_ORDER") {
+	if v.Growth != nil {
 		return false
 	}
 	if slices.ContainsFunc(pools, func(p poolView) bool {
@@ -307,7 +303,7 @@ func (p *poolView) headroomMiB() uint64 {
 // reservedMiB returns how much of the free space a copy into a volume has to leave to the others.
 func reservedMiB(s *membership.State, v *membership.Volume, pools []poolView) (mib uint64) {
 	for i := range pools {
-		if p := &pools[i]; p.conf.ID() != v.ID() && p.conf.Choice.Competes(s, v) && !rule.Off("COPY_HEADROOM") {
+		if p := &pools[i]; p.conf.ID() != v.ID() && p.conf.Choice.Competes(s, v) {
 			mib = max(mib, p.headroomMiB())
 		}
 	}

@@ -5,7 +5,6 @@ import (
 
 	"clade/membership"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // The pause between two proposals of the same command doubles within these bounds.
@@ -42,7 +41,7 @@ func (o *outlet) proposeRepeated(b membership.Body) {
 
 func (t *repeats) tooEarly(nowNs int64, command []byte) bool {
 	r := t.byCommand[string(command)]
-	return r != nil && nowNs-r.atNs < r.pauseNs && !rule.Off("REPEAT_BACKOFF")
+	return r != nil && nowNs-r.atNs < r.pauseNs
 }
 
 func (t *repeats) proposed(nowNs int64, id uint64, command string) {

@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ReplaceSilenceNs is how long no member must have heard a node before another machine may replace
@@ -50,7 +49,7 @@ func (n *Node) PlanReplacement(nowNs int64, join membership.NodeJoin, claim memb
 		return c, result.Err
 	}
 	heardNs := max(n.book.seen[old.ID], self.termNs) // this node cannot tell what happened before its term
-	if nowNs-heardNs < ReplaceSilenceNs && !rule.Off("REPLACE_SILENCE") {
+	if nowNs-heardNs < ReplaceSilenceNs {
 		return nil, fmt.Errorf("node %q may only be rebooting; %w, or immediately with --replace-id %d",
 			old.Name, ErrRecentlyHeard, old.ID)
 	}

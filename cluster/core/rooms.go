@@ -6,7 +6,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // This file is a node's part in a cut between two rooms (docs/dev/racks.md). It reaches the other
@@ -66,7 +65,7 @@ func (p *peerTable) apart(s *membership.State) bool {
 // or 0 if no detour is needed or possible.
 func (p *peerTable) detour(s *membership.State, to raid.NodeID) raid.NodeID {
 	racks := membership.Racks(s.Nodes)
-	if p.rooms.other == nil || racks.Name(to) != p.rooms.other.Name || p.hears(to) || rule.Off("ROOMS_RELAY") {
+	if p.rooms.other == nil || racks.Name(to) != p.rooms.other.Name || p.hears(to) {
 		return 0
 	}
 	for _, via := range p.conn {
@@ -91,7 +90,7 @@ func (p *peerTable) undecided(s *membership.State) bool {
 		case n.Rack == p.rooms.other.Name:
 			otherUp = true
 		case n.Rack == p.rooms.own && h != nil && h.hb != nil && !h.hb.Apart:
-			partial = !rule.Off("ROOMS_PARTIAL")
+			partial = true
 		}
 	}
 	return otherUp && (!partial || p.out.now-p.rooms.togetherNs < cutSpreadNs)
@@ -142,7 +141,7 @@ func (p *peerTable) proposeFor(s *membership.State, v *volume, proposals []raid.
 // abandonsOtherRoom reports whether a command drops a disk of a silent room that could continue the
 // volume itself.
 func (p *peerTable) abandonsOtherRoom(s *membership.State, v *membership.Volume, c *raid.VolumeCommand) bool {
-	if !p.apart(s) || rule.Off("ROOMS_WITHHOLD") {
+	if !p.apart(s) {
 		return false
 	}
 	theirs := v.Whole().And(p.rooms.other.Disks)
@@ -160,7 +159,7 @@ func (p *peerTable) mayContinueAlone(s *membership.State, v *volume) bool {
 		return !p.undecided(s)
 	case winner != p.rooms.other && p.canServe(s, winner, v.Conf):
 		return true
-	case p.canServe(s, p.rooms.other, v.Conf) || rule.Off("ROOMS_ESCAPE"):
+	case p.canServe(s, p.rooms.other, v.Conf):
 		v.withheld.ableNs = p.out.now
 	}
 	return p.out.now-v.withheld.ableNs >= plan.WinnerPatienceNs

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/owner"
-	"clade/raid/rule"
 )
 
 // PeerUp says that a peer is connected.
@@ -106,7 +105,7 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		return
 	}
 	for _, h := range has {
-		if n.State().Discarded(d, h.Vol, h.Start) && !rule.Off("KEEP_DISCARDS") {
+		if n.State().Discarded(d, h.Vol, h.Start) {
 			n.disks.deleteOn(d, h.Vol)
 			continue
 		}
@@ -215,7 +214,7 @@ func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 		n.takeGroup()
 		return
 	}
-	if n.Divergence() != nil && !rule.Off("HISTORY_DEAF") {
+	if n.Divergence() != nil {
 		return
 	}
 	if m.Relay != nil {
@@ -285,7 +284,7 @@ func (n *Node) dispatch(from raid.NodeID, m *wire.PeerMessage) {
 			n.revokeReplyFrom(*m.RevokeReply)
 		}
 	case m.Dead != nil:
-		if m.Dead.Node != from && !rule.Off("C30_HEARSAY") {
+		if m.Dead.Node != from {
 			// Only a node's own guardian can have seen its process end (A.2).
 			n.bad("node %d speaks of the death of node %d", from, m.Dead.Node)
 			return

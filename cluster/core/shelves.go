@@ -10,7 +10,6 @@ import (
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 const (
@@ -43,7 +42,7 @@ func (d *shelfDuty) step(nowNs int64, s *membership.State) {
 		}
 	}
 	for _, shelf := range s.Shelves.Further {
-		if !shelf.Ready && (d.copies.Know(shelf.Claimed, mostParity(s.Volumes)) || rule.Off("SHELF_UNCOPIED")) {
+		if !shelf.Ready && d.copies.Know(shelf.Claimed, mostParity(s.Volumes)) {
 			_, _ = d.out.propose(&membership.ShelfReady{Number: shelf.Number})
 		}
 	}
@@ -84,7 +83,7 @@ func searchResult(id uint64, beats []*wire.Heartbeat, searchNs int64) (conflict 
 			searching++
 		}
 	}
-	return "", quiet > 0 && (searching == 0 || rule.Off("SHELF_UNSOUGHT"))
+	return "", quiet > 0 && searching == 0
 }
 
 // mostParity returns how many disks may fail without the loss of the safest volume, and at least 1.
@@ -115,7 +114,7 @@ func (o *outlet) rivalsAppeared(shelves []uint16) {
 // mayCreate returns why no volume may be created in a slot, or nil.
 func mayCreate(w *sanpaths.Watch, nowNs int64, at membership.Addresses, slot membership.Slot) error {
 	c := shelfConflicts(w, nowNs)
-	if p := c.Of(at, slot.ShelfIndex()); p != nil && !rule.Off("SHELF_CONFLICT") {
+	if p := c.Of(at, slot.ShelfIndex()); p != nil {
 		return errors.New(p.What + "; " + p.Do)
 	}
 	if i := slices.IndexFunc(c.Others, func(o report.OtherTarget) bool { return o.Slot == slot }); i >= 0 {

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // StopView returns what report.StopWait needs to know.
@@ -117,7 +116,7 @@ func (b *peerBook) usedOverNVMe(nowNs int64, v *membership.Volume) bool {
 			}
 			times.connectedNs = max(times.connectedNs, peer.heard)
 		}
-		if times.connectedNs > times.shutDownNs && nowNs-times.connectedNs < hostReturnNs && !rule.Off("STOP_RECENT") {
+		if times.connectedNs > times.shutDownNs && nowNs-times.connectedNs < hostReturnNs {
 			return true
 		}
 	}

@@ -1,9 +1,6 @@
 package core
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // sentFrames decides when evicted cache blocks can be reused. The payloads of queued frames point
 // into such blocks.
@@ -20,7 +17,7 @@ func (n *Node) Unsent(frames int) { n.ready.sent.unsent = frames }
 func (n *Node) FreeBlocks() *raid.Blocks { return n.front.FreeBlocks() }
 
 // mayReuse reports whether this turn may advance the free list of blocks (raid.Blocks.Turn).
-func (s *sentFrames) mayReuse() bool { return s.unsent <= s.newer || rule.Off("QUEUE_PAYLOAD") }
+func (s *sentFrames) mayReuse() bool { return s.unsent <= s.newer }
 
 func (s *sentFrames) endTurn(frames int) {
 	if s.mayReuse() {

@@ -12,7 +12,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Owners report on their volumes in heartbeats, 20 times a second. To a peer that has all of them,
@@ -83,7 +82,7 @@ func (t *reportSet) take(hb *wire.Heartbeat, sameTerm bool) {
 	case changes == nil:
 		*t = reportSet{}
 		changes = &wire.ReportChanges{Changed: hb.Volumes, Controllers: hb.Sync.Controllers, Sessions: hb.Sync.Sessions}
-	case (t.unknown || !sameTerm || changes.From != t.seq) && !rule.Off("REPORT_GAP"):
+	case t.unknown || !sameTerm || changes.From != t.seq:
 		if !sameTerm {
 			t.controllers = controllerSet{} // they may have ended with their process
 			t.sessions = sessionSet{}
@@ -235,7 +234,7 @@ func (b *peerBook) followed() (out []membership.NodeTerm) {
 func (b *peerBook) heartbeatFor(nowNs int64, peer raid.NodeID, hb *wire.Heartbeat) *wire.Heartbeat {
 	x, self := b.last(peer), membership.NodeTerm{Node: b.self, Term: hb.Term}
 	follows := x != nil && x.hb != nil && nowNs-x.heard < plan.SuspectNs && slices.Contains(x.hb.Sync.Follows, self)
-	if follows || rule.Off("REPORT_WHOLE") {
+	if follows {
 		return hb
 	}
 	return b.own.complete(hb)

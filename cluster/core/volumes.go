@@ -10,7 +10,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/owner"
-	"clade/raid/rule"
 )
 
 // volumes are the volumes of the applied state, sorted by id. Its methods concern those whose owner
@@ -67,9 +66,7 @@ func (l volumes) alive(nowNs int64, disks raid.DiskSet) {
 // reply brings a disk's answer to the owner that asked.
 func (l volumes) reply(nowNs int64, r *raid.DiskReply) {
 	if v := l.of(r.Vol); v != nil && v.Owner != nil {
-		if !rule.Off("WAKE_INPUT") {
-			v.WakeSoon() // a disk that has returned answers thousands of owners simultaneously
-		}
+		v.WakeSoon() // a disk that has returned answers thousands of owners simultaneously
 		v.Owner.Reply(nowNs, r)
 	}
 }

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/mesh/rawsock"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // What the core does on a connection itself, without waking a goroutine for it: it reads all that comes, and sends what does not take it longer
@@ -117,7 +116,7 @@ func (p *Conn) Flush(replyBudget *int) bool {
 // maySendReplies reports whether a queue is long only because of replies to hosts' long reads, and
 // fits the window. Heartbeats must be able to interrupt what the socket does not take.
 func (p *Conn) maySendReplies(bytes int, data []*wire.PeerMessage) bool {
-	if p.sealer == nil || !p.reads.Urgent || (p.portion(bytes) < bytes && !rule.Off("FLUSH_WINDOW")) {
+	if p.sealer == nil || !p.reads.Urgent || p.portion(bytes) < bytes {
 		return false
 	}
 	for _, m := range data {

@@ -10,7 +10,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // If a data directory is copied, a second process can run as the same node: it has the node's key, its votes and its log. So each process sends a
@@ -72,7 +71,7 @@ func hostName() string {
 // alone returns an error if another process is already running as the node that sends h.
 func (m *Mesh) alone(h *Hello, from string) error {
 	old := m.living(h)
-	if old == nil || rule.Off("TWINS") {
+	if old == nil {
 		return nil
 	}
 	if old.endsWithin(duplicateDrains) || !old.speaksWithin(duplicateSpeaks) {

@@ -10,7 +10,6 @@ import (
 	"clade/cluster/mesh/secure"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // othersMax bounds Keys.others. When the cluster has accepted a key, at most half of them are kept.
@@ -71,7 +70,7 @@ func (k *Keys) Of(id raid.NodeID) membership.PublicKey {
 
 // fits reports whether a key proves that the other side is node id. Before the cluster authenticates by keys, it accepts every key.
 func (k *Keys) fits(id raid.NodeID, public membership.PublicKey) bool {
-	return !k.Trusts() || (public != membership.PublicKey{} && k.Of(id) == public) || rule.Off("ANY_KEY")
+	return !k.Trusts() || (public != membership.PublicKey{} && k.Of(id) == public)
 }
 
 // Follow takes over the keys in the applied state, and returns whether they have changed. Call it in the core's goroutine.

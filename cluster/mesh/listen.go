@@ -12,7 +12,6 @@ import (
 	"clade/cluster/mesh/secure"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // accept is the listener's goroutine.
@@ -135,7 +134,7 @@ type Death struct {
 // judge says what is wrong with a hello.
 func (m *Mesh) judge(h *Hello) error {
 	switch {
-	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{} && !rule.Off("PLAIN_TEXT"):
+	case m.opt.Keys != nil && m.opt.Keys.Trusts() && h.From == membership.PublicKey{}:
 		return refuse("install the release that its nodes run",
 			"cluster %q accepts only authenticated nodes", m.opt.Self.ClusterName)
 	case h.Purpose == ForJoin:

@@ -17,7 +17,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // Peer is where a node can be reached.
@@ -369,7 +368,7 @@ func (m *Mesh) cutOff() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	for p := range m.conns {
-		if !m.fits(p) && !rule.Off("KEEPS_REMOVED") {
+		if !m.fits(p) {
 			p.Kill()
 		}
 	}

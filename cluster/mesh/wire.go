@@ -7,7 +7,6 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // encoder turns messages into what one writev sends. Headers are written into buffers that it keeps; blocks are gathered.
@@ -109,7 +108,7 @@ func (d *decoder) next() (*wire.PeerMessage, int, error) {
 	}
 	in, n := d.in, len(d.in.Body)+len(d.head) // it belongs to the message
 	d.in, d.have = nil, 0
-	if (!d.authenticated && !rule.Off("PLAIN_UNSUMMED")) || !wire.MayBeUnsummed(in.Body) {
+	if !d.authenticated || !wire.MayBeUnsummed(in.Body) {
 		if err := wire.CheckFrame(d.head[:], in.Body); err != nil {
 			return nil, 0, err
 		}

@@ -6,7 +6,6 @@ import (
 
 	"clade/aoe/link"
 	"clade/cluster/core/wire"
-	"clade/raid/rule"
 )
 
 // windowPoll is the pause while the window is full. The kernel has no event for acknowledgements.
@@ -53,7 +52,7 @@ func (w *writer) sendBatch(msgs []*wire.PeerMessage) error {
 	}
 	control, data := splitControl(msgs)
 	interrupting := len(w.conn.flush.cut) > 0
-	if err := w.sendControl(control, interrupting && !rule.Off("FLUSH_CUT")); err != nil {
+	if err := w.sendControl(control, interrupting); err != nil {
 		return err
 	}
 	if interrupting {
@@ -92,7 +91,7 @@ func (w *writer) sendData(bufs net.Buffers) error {
 	for len(bufs) > 0 {
 		var err error
 		bufs, err = w.sendPortion(bufs, false)
-		if err == nil && len(bufs) > 0 && w.conn.reads.Urgent && !rule.Off("URGENT") {
+		if err == nil && len(bufs) > 0 && w.conn.reads.Urgent {
 			err = w.awaitWindow(true)
 		}
 		if err != nil {

@@ -15,7 +15,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // statusLag is the time after which the status counts the space that a write has taken.
@@ -60,7 +59,7 @@ func (p *session) overCapacity(st *membership.State, row *membership.Link) bool 
 
 // exceeds is overCapacity for callers that know usedBytes.
 func (p *session) exceeds(st *membership.State, row *membership.Link, used uint64) bool {
-	if !row.Replica || rule.Off("PEER_CAPACITY") {
+	if !row.Replica {
 		return false
 	}
 	capacity := st.Replication.Peer(p.id).CapacityBytes

@@ -13,7 +13,6 @@ import (
 	polling "clade/cluster/poll"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // leader is the work of a node while it is the Raft leader.
@@ -122,7 +121,7 @@ func mayTalk(p *membership.Peer) error {
 	switch {
 	case p == nil:
 		return errPeerGone
-	case p.Suspended && !rule.Off("PEER_SUSPENDED"):
+	case p.Suspended:
 		return errSuspended
 	}
 	return nil

@@ -17,7 +17,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 const (
@@ -197,7 +196,7 @@ func (s *Service) redeem(ctx context.Context, p *membership.Peer) (sent bool, er
 	if sent = err == nil; sent {
 		_, err = exchange(conn, &request{Pair: &pairRequest{Cluster: st.Name, Key: p.Key, Addresses: addresses(st)}})
 		conn.Close()
-	} else if errors.Is(err, transport.ErrUnknown) && !rule.Off("PAIR_AGAIN") { // an earlier reply may have been lost
+	} else if errors.Is(err, transport.ErrUnknown) { // an earlier reply may have been lost
 		if conn, err = dialer.Dial(ctx, target(p)); err == nil {
 			conn.Close()
 			sent = true
@@ -232,9 +231,6 @@ func (s *Service) acceptPeer(ctx context.Context, id membership.UUID, q *pairReq
 			p.Name = fmt.Sprintf("%.60s-%d", wanted, n)
 		}
 		s.opt.Log.Info("a cluster redeems an invitation to become a peer", "peer", transport.Printable(p.Name))
-		if rule.Off("PAIR_TWICE") {
-			return &membership.ReplicationEdit{Peer: p}, nil
-		}
 		return &membership.ReplicationEdit{Peer: p, DropInvitations: []membership.UUID{id}}, nil
 	})
 }

@@ -12,7 +12,6 @@ import (
 	"clade/cluster/remote/transport"
 	"clade/cluster/resolve"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // portOffset is the distance of the default peer port from the cluster port. Nodes on one machine
@@ -141,7 +140,7 @@ func (h handler) Greet(ctx context.Context, name transport.Credential) (membersh
 		return i.Secret, g
 	}
 	if p := st.Replication.Peer(name.ID); p != nil && !name.Invitation &&
-		(name.Inviter != p.Inviter || rule.Off("PEER_SELF")) {
+		name.Inviter != p.Inviter {
 		return p.Key, g
 	}
 	return membership.Secret{}, g

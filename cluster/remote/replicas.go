@@ -13,7 +13,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const replicaUnitBytes = 64 << 10
@@ -26,7 +25,7 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 	for _, row := range st.Replication.Links { // the next round repeats what fails
 		switch far := theirs.link(row.ID); {
 		case row.Peer != p.id:
-		case row.Vol == 0 && (far == nil || rule.Off("REPLICA_ONCE")):
+		case row.Vol == 0 && far == nil:
 			_ = p.s.local.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
@@ -103,7 +102,7 @@ func (p *session) planReplica(st *membership.State, status *report.Status, far *
 	if err := checkSettings(row); err != nil {
 		return nil, err
 	}
-	if p.usedBytes(&st.Replication) >= peer.CapacityBytes && !rule.Off("PEER_CAPACITY") {
+	if p.usedBytes(&st.Replication) >= peer.CapacityBytes {
 		return nil, refusal.New("raise it with "+refusal.Command("peer", "set", peer.Name, "--capacity", "SIZE"),
 			"cluster %s has no capacity left for replicas from %s", st.Name, peer.Name)
 	}

@@ -18,7 +18,6 @@ import (
 	"clade/cluster/remote/transport"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const (
@@ -226,7 +225,7 @@ func (p *session) notePoll(peer *membership.Peer, err error) {
 // running reports whether a row is a link with this peer that has a volume, and is not being ended.
 // A peer can reach nothing else.
 func (p *session) running(st *membership.State, row *membership.Link) bool {
-	return row != nil && (row.Peer == p.id || rule.Off("PEER_OWN_LINKS")) && !row.Stopped && st.Volume(row.Vol) != nil
+	return row != nil && row.Peer == p.id && !row.Stopped && st.Volume(row.Vol) != nil
 }
 
 // followAddresses stores where the peer's nodes are now.

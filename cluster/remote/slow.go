@@ -7,7 +7,6 @@ import (
 
 	"clade/cluster/core/replication"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // All links share one poll, which waits only briefly for each volume. A volume on saturated disks
@@ -62,9 +61,6 @@ func (p *session) pollsAlone(row *membership.Link) (alone bool) {
 
 // exchangeAlone runs replication.Exchange for one link, in the background.
 func (p *session) exchangeAlone(row *membership.Link, observation replication.Request) {
-	if rule.Off("POLL_ALONE") {
-		return
-	}
 	p.with(row.ID, func(l *linkState) { l.alone = true })
 	p.work.Go(func() {
 		defer signal(p.viewed)

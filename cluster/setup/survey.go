@@ -17,7 +17,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/cluster/resolve"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // peerAnswer is what one of Config.Peers has said.
@@ -137,7 +136,7 @@ func decide(answers []peerAnswer, peers []string, self membership.PublicKey) (me
 		return nil, fmt.Errorf("no peer is a member; if the cluster exists, check that its data directories are "+
 			"mounted. A new cluster needs all peers, with blank disks:\n%w", err)
 	}
-	if answers[0].key != self && !rule.Off("CREATE_FIRST") {
+	if answers[0].key != self {
 		return nil, fmt.Errorf("the first peer, %s, has yet to create the cluster", peers[0])
 	}
 	return nil, nil
@@ -148,12 +147,12 @@ func allBlank(answers []peerAnswer, peers []string) error {
 	var doubts []error
 	for i, x := range answers {
 		switch {
-		case x.err != nil && !rule.Off("CREATE_SILENT"):
+		case x.err != nil:
 			doubts = append(doubts, x.err)
 		case x.err != nil:
-		case x.applicant.NotBlank != "" && !rule.Off("CREATE_BLANK"):
+		case x.applicant.NotBlank != "":
 			doubts = append(doubts, fmt.Errorf("%s: %s", x.addr, x.applicant.NotBlank))
-		case !slices.Equal(x.applicant.Peers, peers) && !rule.Off("CREATE_LIST"):
+		case !slices.Equal(x.applicant.Peers, peers):
 			doubts = append(doubts, fmt.Errorf("%s has --peers %s; give all machines the same list, in the same order",
 				x.addr, strings.Join(x.applicant.Peers, ",")))
 		case slices.ContainsFunc(answers[:i], func(other peerAnswer) bool { return other.key == x.key }):

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap/transfer"
-	"clade/raid/rule"
 )
 
 // Replicate has a volume's owner execute a request of the replication protocol.
@@ -37,7 +36,7 @@ func (r *Runner) ReceivePoint(ctx context.Context, vol raid.VolumeID, pull *repl
 	if err != nil {
 		return err
 	}
-	if in.Header != pull.Stream && !rule.Off("POINT_HEADER") {
+	if in.Header != pull.Stream {
 		return errors.New("the peer sent another stream than the one that was requested")
 	}
 	from := in.Header.From
@@ -68,7 +67,7 @@ func newOverlay(ctx context.Context, x *receiver, writes *pipeline) *overlay {
 	o := &overlay{x: x, writes: writes, next: x.header.From, scanned: x.header.From}
 	o.reads = &pipeline{runner: x.runner, vol: x.vol, take: func(c *piece) error { return o.compare(ctx, c) },
 		kind:      wire.TransferRequest{Step: wire.StepRead, Stream: transfer.Header{ID: x.over}},
-		takesLost: !rule.Off("OVERLAY_LOST")}
+		takesLost: true}
 	return o
 }
 
@@ -95,7 +94,7 @@ func (o *overlay) finish(ctx context.Context, end uint64) error {
 
 // zeroUpTo wants zeros wherever the snapshot may have data between next and end.
 func (o *overlay) zeroUpTo(ctx context.Context, end uint64) error {
-	for o.next < end && !rule.Off("OVERLAY_HOLES") {
+	for o.next < end {
 		if len(o.old) == 0 && o.scanned > o.next {
 			o.next = min(o.scanned, end)
 			continue
@@ -138,7 +137,7 @@ func (o *overlay) compare(ctx context.Context, c *piece) error {
 		for end = s.Offset + s.Bytes; s.Offset < end; {
 			n := min(end-s.Offset, raid.BlockBytes-s.Offset%raid.BlockBytes)
 			block, want := wire.Span{Offset: s.Offset, Bytes: n}, o.wanted.Next(int(n))
-			if lost || !bytes.Equal(want, has[:n]) || rule.Off("OVERLAY_SAME") {
+			if lost || !bytes.Equal(want, has[:n]) {
 				if block.Zeros = bytes.Equal(want, zeroPiece[:n]); block.Zeros {
 					want = nil
 				}

@@ -12,18 +12,15 @@ import (
 
 func TestWhichConditionsAreMutated(t *testing.T) {
 	for body, want := range map[string]string{
-		`if a {}`:                              "false: a",
-		`if a || (b || c) {}`:                  "false: a, false: b, false: c",
-		`if a && b {}`:                         "false: a && b, true: a, true: b",
-		`return a && (b || c)`:                 "true: a, true: (b || c), false: b, false: c",
-		`switch { case a, b: }`:                "false: a, false: b",
-		`switch a { case b: }`:                 "",
-		`const c = a && b`:                     "",
-		`if !g.Assert(a && b, "") {}`:          "",
-		`if a && rule.Off(name) { if b {} }`:   "",
-		`return a || (b && rule.Off(name))`:    "false: a",
-		`return a && !rule.Off(name)`:          "true: a",
-		`if rule.Off(name) {} else if true {}`: "false: true",
+		`if a {}`:                     "false: a",
+		`if a || (b || c) {}`:         "false: a, false: b, false: c",
+		`if a && b {}`:                "false: a && b, true: a, true: b",
+		`return a && (b || c)`:        "true: a, true: (b || c), false: b, false: c",
+		`switch { case a, b: }`:       "false: a, false: b",
+		`switch a { case b: }`:        "",
+		`const c = a && b`:            "",
+		`if !g.Assert(a && b, "") {}`: "",
+		`if a {} else if b {}`:        "false: a, false: b",
 	} {
 		_, mutants, err := instrument("p.go", []byte("package p; func f() {"+body+"}"), 1)
 		var got []string

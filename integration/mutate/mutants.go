@@ -22,8 +22,8 @@ func (m mutant) String() string {
 	return fmt.Sprintf("%s: always %v: %s", m.start, m.forced, m.condition)
 }
 
-// Named mutations and assertions have the same value in every passing test.
-var constantInTests = regexp.MustCompile(`^(rule\.(Off|Check)|.*\.(Assert|Require))$`)
+// Assertions have the same value in every passing test.
+var constantInTests = regexp.MustCompile(`^(rule\.Check|.*\.(Assert|Require))$`)
 
 func isConstantInTests(node ast.Node) bool {
 	switch n := node.(type) {
@@ -47,7 +47,7 @@ func eachCondition(file *ast.File, visit func(condition ast.Expr, forced bool)) 
 			if ok && chain.Op == operator {
 				continue // its operands are disabled one by one
 			}
-			if !isConstantInTests(condition) && !needsRuleOff(condition) {
+			if !isConstantInTests(condition) {
 				visit(condition, operator == token.LAND)
 			}
 		}
@@ -55,9 +55,6 @@ func eachCondition(file *ast.File, visit func(condition ast.Expr, forced bool)) 
 	ast.Inspect(file, func(node ast.Node) bool {
 		switch n := node.(type) {
 		case *ast.IfStmt:
-			if needsRuleOff(n.Cond) && n.Else == nil {
-				return false
-			}
 			disable(token.LOR, n.Cond)
 		case *ast.SwitchStmt:
 			if n.Tag == nil {
@@ -66,26 +63,12 @@ func eachCondition(file *ast.File, visit func(condition ast.Expr, forced bool)) 
 				}
 			}
 		case *ast.BinaryExpr:
-			if needsRuleOff(n) {
-				return false
-			}
 			if n.Op == token.LAND || n.Op == token.LOR {
 				disable(n.Op, n.X, n.Y)
 			}
 		}
 		return !isConstantInTests(node)
 	})
-}
-
-// needsRuleOff reports whether a condition can hold only under a named mutation.
-func needsRuleOff(condition ast.Expr) bool {
-	switch e := ast.Unparen(condition).(type) {
-	case *ast.BinaryExpr:
-		return e.Op == token.LAND && (needsRuleOff(e.X) || needsRuleOff(e.Y))
-	case *ast.CallExpr:
-		return types.ExprString(e.Fun) == "rule.Off"
-	}
-	return false
 }
 
 // instrument wraps each condition of a source file in a probe. Line numbers do not change.

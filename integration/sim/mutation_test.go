@@ -9,7 +9,7 @@ import (
 	"testing"
 
 	"clade/integration/rules"
-	"clade/raid/owner"
+	"clade/raid/rule"
 )
 
 var (
@@ -207,7 +207,7 @@ func TestMutations(t *testing.T) {
 			continue
 		}
 		t.Run(m.name, func(t *testing.T) {
-			defer owner.MutateAll("")
+			defer rule.SwitchOff("")
 			mode := modes{clone: m.clones, group: m.groups, recover: m.groups && m.tweak != nil,
 				racks: m.racks, predict: m.predict}
 			seeds, o := m.first, mode.apply(options{profile: m.tweak})
@@ -222,12 +222,12 @@ func TestMutations(t *testing.T) {
 				seeds = append(seeds, start+uint64(s))
 			}
 			for _, seed := range seeds {
-				owner.MutateAll(m.name)
+				rule.SwitchOff(m.name)
 				r := runSeed(t, seed, o)
 				if r.failure == "" {
 					continue
 				}
-				owner.MutateAll("")
+				rule.SwitchOff("")
 				if with := runSeed(t, seed, o); with.failure != "" { // proves nothing about the rule
 					t.Errorf("seed %d fails with all rules in force, too: %s", seed, with.failure)
 					continue

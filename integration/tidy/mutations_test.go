@@ -10,6 +10,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"clade/integration/rules/patch"
 )
 
 var (
@@ -22,18 +24,18 @@ var (
 	storyTable   = regexp.MustCompile(`\b(stories|\w+Stories)(\[.*\])? += `)
 )
 
-// TestEveryRuleHasAMutationTest compares the rules that the code can switch off with the rules
-// that `make mutations` does switch off (docs/dev/mutations.md).
+// TestEveryRuleHasAMutationTest compares the rules that the patches can switch off with the
+// rules that `make mutations` does switch off (docs/dev/mutations.md).
 func TestEveryRuleHasAMutationTest(t *testing.T) {
 	sources := trackedFiles(t, "*.go")
-	hooks := findAll(ruleHook, sources)
+	hooks := findAll(ruleHook, trackedFiles(t, "*/"+patch.File))
 	if len(hooks) < 600 {
 		t.Fatalf("only %d rules found", len(hooks))
 	}
 	tested := map[string]bool{}
 	for _, m := range mutations(t, sources) {
 		if hooks[m.rule] == "" {
-			t.Errorf("%s switches off %s, but no code calls rule.Off with that name", m.file, m.rule)
+			t.Errorf("%s switches off %s, but no rules.patch has a switch with that name", m.file, m.rule)
 		}
 		if !m.optional {
 			tested[m.rule] = true
@@ -46,10 +48,10 @@ func TestEveryRuleHasAMutationTest(t *testing.T) {
 	}
 }
 
-// TestMarkedRulesExist checks that the code or a Spin model can switch off each rule that the
+// TestMarkedRulesExist checks that a patch or a Spin model can switch off each rule that the
 // protocol marks [M:NAME].
 func TestMarkedRulesExist(t *testing.T) {
-	hooks := findAll(ruleHook, trackedFiles(t, "*.go"))
+	hooks := findAll(ruleHook, trackedFiles(t, "*/"+patch.File))
 	mutants := findAll(modelMutant, trackedFiles(t, "*.pml"))
 	marks := findAll(ruleMark, trackedFiles(t, "docs/dev/*.md"))
 	delete(marks, "NAME") // explains the mark

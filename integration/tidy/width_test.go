@@ -32,8 +32,7 @@ func tooWide(line string) bool {
 var qualifier = regexp.MustCompile(`\b[a-z]+\.([A-Z])`)
 
 // renamed maps the names of what has moved to another package to the names at widthBaseline.
-var renamed = strings.NewReplacer("LocalStatus", "Status", "LocalDisk", "Local", "LocalPath", "Path",
-	"rule.Off(", "mutated(")
+var renamed = strings.NewReplacer("LocalStatus", "Status", "LocalDisk", "Local", "LocalPath", "Path")
 
 // essence is what remains of a line when it moves: indentation and package qualifiers may change.
 func essence(line string) string {

@@ -7,7 +7,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Raft assumes that no majority forgets committed entries. Machines that are restored from images
@@ -53,7 +52,7 @@ func (g *Group) noteUnelectable(m *raftpb.Message) {
 
 func (g *Group) lacksCommitted(last uint64) bool {
 	for _, index := range g.votersApplied {
-		if last < index && !rule.Off("HISTORY_ELECTION") {
+		if last < index {
 			return true
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"go.etcd.io/raft/v3/tracker"
 
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 const (
@@ -28,9 +27,6 @@ type electionBackoff struct {
 }
 
 func (e *electionBackoff) doublings() int {
-	if rule.Off("SLOW_ELECTION") {
-		return 0
-	}
 	return min(max(e.forOwnLog, e.forPeers), doublingsMax)
 }
 

@@ -11,7 +11,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const (
@@ -136,7 +135,7 @@ func (g *Group) validateSnapshot(m *raftpb.Message) error {
 		return fmt.Errorf("snapshot at index %d holds the state of %d: %w", meta.GetIndex(),
 			st.Applied, membership.ErrInvalid)
 	}
-	if st.History().Diverges(g.state.History()) && !rule.Off("HISTORY_SNAPSHOT") {
+	if st.History().Diverges(g.state.History()) {
 		return membership.ErrDiverged // a third node has relayed it, and has yet to notice
 	}
 	g.decoded = decodedSnapshot{m.GetSnapshot().GetData(), st}

@@ -5,7 +5,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // suits says how well a disk suits a volume. An operator's replacement always does.
@@ -124,7 +123,7 @@ func (p *scheduler) returnShards(shards []shardKey) {
 
 // foreign reports whether a spare is known to be of another class than a lost disk.
 func foreign(spare, lost *membership.Disk) bool {
-	return lost.Class != "" && spare.Class != lost.Class && !rule.Off("P9_SPARE")
+	return lost.Class != "" && spare.Class != lost.Class
 }
 
 // rebuildsInClass reports whether the other disks of its class can take all shards of a lost disk.

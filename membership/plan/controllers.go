@@ -6,7 +6,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // An NVMe host can use only the nodes on which it has a controller. By default, Linux reconnects
@@ -39,7 +38,7 @@ func (h *Health) coverage(v *membership.Volume, needed Transports, n *membership
 
 // knowsControllers reports whether a node's report of its controllers is current. n may be nil.
 func (h *Health) knowsControllers(n *membership.Node) bool {
-	if n == nil || !n.Held || rule.Off("PATHS_UNKNOWN") {
+	if n == nil || !n.Held {
 		return true
 	}
 	nh := h.node(n.ID)
@@ -48,7 +47,7 @@ func (h *Health) knowsControllers(n *membership.Node) bool {
 
 // cutsOff returns why a handoff to n would leave some of a volume's hosts without service, or "".
 func (h *Health) cutsOff(s *membership.State, v *membership.Volume, n *membership.Node) string {
-	if !v.Access.UsesNVMe() || n.ID == v.Data.Owner || rule.Off("PATHS_HANDOFF") {
+	if !v.Access.UsesNVMe() || n.ID == v.Data.Owner {
 		return ""
 	}
 	needed := Needed(s, v)
@@ -120,7 +119,7 @@ func (all *strandedVolumes) scan(s *membership.State, h *Health, attached []*mem
 		}
 		if x.epoch != v.Data.Epoch {
 			waitNs := backoff.New[int64](strandedNs, strandedMaxNs).After(x.epochs)
-			if (!was && Offered(owner, false) == 0) || rule.Off("PATHS_PATIENCE") {
+			if !was && Offered(owner, false) == 0 {
 				waitNs = 0 // no host can be about to connect to a node without a listener
 			}
 			x = stranding{epoch: v.Data.Epoch, epochs: x.epochs + 1, dueNs: nowNs + waitNs}
@@ -148,7 +147,7 @@ func (h *Health) stranded(s *membership.State, v *membership.Volume, owner *memb
 func (p *Planner) moreHosts(s *membership.State, h *Health, v *membership.Volume,
 	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	x, ok := p.stranded.volumes[v.ID()]
-	if !ok || x.epoch != v.Data.Epoch || nowNs < x.dueNs || rule.Off("PATHS_FOLLOW") {
+	if !ok || x.epoch != v.Data.Epoch || nowNs < x.dueNs {
 		return nil, ""
 	}
 	own := h.coverage(v, NVMe, o)

@@ -7,7 +7,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Every node can schedule migrations as the leader does: to show how much is left, and to reject a
@@ -40,7 +39,7 @@ func TooManyLost(s *membership.State) (lost raid.DiskSet) {
 			lost = append(lost, d.ID)
 		}
 	}
-	if 4*len(lost) <= len(s.Disks) || rule.Off("HEAL_ALL") {
+	if 4*len(lost) <= len(s.Disks) {
 		return nil
 	}
 	return lost

@@ -8,7 +8,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // planRevoke starts revocations for nodes that hold a term but send no heartbeats. Suspicion alone
@@ -101,7 +100,7 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 		}
 		next := v.Data.NextEpoch(fenced)
 		owned[n.ID]++
-		if large(s) && h.inUse(v) && !rule.Off("HEAD_START") {
+		if large(s) && h.inUse(v) {
 			p.idleFromNs = max(p.idleFromNs, nowNs) + headStartNs
 		}
 		p.tried(v.Data.ID, n.ID, next)
@@ -117,7 +116,7 @@ func (p *Planner) planTakeover(s *membership.State, h *Health, nowNs int64) []De
 func (p *Planner) starting(s *membership.State, sinceNs int64) (count int) {
 	for _, v := range p.census.unsettled {
 		t := p.tryOf(v.ID(), v.Data.Owner)
-		recent := t != nil && t.atNs > sinceNs && !rule.Off("TAKEOVER_WINDOW")
+		recent := t != nil && t.atNs > sinceNs
 		count += boolRank(recent && s.OwnerLives(v.Data) && !v.Data.Active)
 	}
 	return count
@@ -200,9 +199,7 @@ func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume
 		rank := [9]int{0, boolRank(n.Draining), boolRank(n.ID != h.successor(v)), boolRank(deaf), 0,
 			boolRank(p.weak.shuns(n.ID, nowNs)),
 			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], ownedOnMachine(membership.Machines(s.Nodes), n, owned)}
-		if !rule.Off("PATHS_TAKEOVER") {
-			rank[0] = -h.coverage(v, needed, n).size()
-		}
+		rank[0] = -h.coverage(v, needed, n).size()
 		if t != nil {
 			rank[4] = t.failed
 		}

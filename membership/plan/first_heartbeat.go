@@ -4,7 +4,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // A node sends the first heartbeat of a term only after it has written the term to its Raft log and
@@ -27,7 +26,7 @@ type unheardTerm struct {
 // gives the first estimate.
 func (u unheardTerms) awaits(h *Health, n *membership.Node, nowNs int64) bool {
 	nh, last := h.node(n.ID), u[n.ID]
-	if nh == nil || nh.Resets || last.term == n.Term || rule.Off("FIRST_HEARTBEAT") {
+	if nh == nil || nh.Resets || last.term == n.Term {
 		return false
 	}
 	if nh.Term >= n.Term {

@@ -9,7 +9,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // handoffRule is a reason to hand a volume off. Rules that may flap wait for the volume's hold-off,
@@ -268,7 +267,7 @@ const (
 // that lags sends and reads beacons late, so it gets time to catch up.
 func (p *Planner) sure(v raid.VolumeID, owner *NodeHealth, san sanView, lags bool, nowNs int64) bool {
 	waitNs := int64(doubtFlightNs)
-	if lags && san.carriers == len(owner.Paths) && !rule.Off("STALL_NOT_SAN") {
+	if lags && san.carriers == len(owner.Paths) {
 		waitNs = 2 * seenDeadNs
 	}
 	return owner.HeartbeatNs > p.doubts.since(v, nowNs)+waitNs
@@ -329,7 +328,7 @@ const resyncWaitNs = 3600e9
 // awaitsResync reports whether a volume should stay with its owner until a stale disk is back. Only
 // the owner knows which blocks the disk has missed; another node would copy whole regions.
 func (p *Planner) awaitsResync(v *membership.Volume, nowNs int64) bool {
-	if !hasStaleDisk(v) || rule.Off("RESYNC_STAYS") {
+	if !hasStaleDisk(v) {
 		return false
 	}
 	if _, waiting := p.staleSinceNs[v.ID()]; !waiting {
@@ -347,7 +346,7 @@ func hasStaleDisk(v *membership.Volume) bool {
 // owner knows which blocks the stale disks have missed. Another node would mark far more as lost.
 func beingSalvaged(v *membership.Volume) bool {
 	d := v.Data
-	return (len(d.GoneForGood) > 0 || (d.Holes && d.Short())) && !rule.Off("FORCE_STAYS")
+	return len(d.GoneForGood) > 0 || (d.Holes && d.Short())
 }
 
 // overloaded reports whether a node serves at least two volumes more than one that could take them.
@@ -411,7 +410,7 @@ func (q search) best(s *membership.State, h *Health, v *membership.Volume, o *me
 // successor returns the node that should own a released volume next, or 0. A volume that an
 // invariant has stopped returns to its owner, which reloads it read-only.
 func (h *Health) successor(v *membership.Volume) raid.NodeID {
-	if v.Handoff == 0 && h.volume(v.ID()).Halted && !rule.Off("STOPPED_STAYS") {
+	if v.Handoff == 0 && h.volume(v.ID()).Halted {
 		return v.Data.Owner
 	}
 	return v.Handoff

@@ -5,7 +5,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // The shards of a new layout hold much space for days. Pools take priority: as soon as one cannot
@@ -27,7 +26,7 @@ func starvedPool(v *membership.Volume, s *membership.State, free membership.Spac
 	}
 	open := s.Eligible(membership.BlocksMigration &^ membership.DiskOrphaned)
 	for _, o := range s.Volumes {
-		if o.Pool == nil || rule.Off("POOL_FIRST") {
+		if o.Pool == nil {
 			continue
 		}
 		// as for a new part of the pool

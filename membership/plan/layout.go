@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // nextLayoutMigration returns the command for a layout migration that may be planned now, or nil.
@@ -63,7 +62,7 @@ func (p *scheduler) relayout(v *membership.Volume, lost raid.DiskSet, y yield) b
 		return false
 	}
 	kept := RetainedLayoutShards(v, p.s)
-	if !rule.Off("HEAL_FIRST") && p.rebuildFirst(v, lost) {
+	if p.rebuildFirst(v, lost) {
 		kept = nil
 	}
 	// Unless the volume is readable without them, the destination shards may hold the last copy.

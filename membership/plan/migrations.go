@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Times and sizes for the leader's decisions about migrations.
@@ -197,8 +196,7 @@ func (m *migrationState) unwanted(s *membership.State, v *membership.Volume, los
 	}
 	// the shards of a new layout are useful only when they are complete
 	last := why != membership.MoveLayout || v.Data.Unsure || (v.Data.Full() && !v.Frozen())
-	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) &&
-		!rule.Off("DROP_LAST") {
+	if v.Planned == nil && last && (v.Frozen() || !v.Data.EveryExtentKeeps(v.Whole().And(working))) {
 		return "" // a destination shard may hold the last copy
 	}
 	some := func(bad func(from, to *membership.Disk) bool) bool {

@@ -6,20 +6,18 @@ import (
 	"clade/membership"
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // AwaitsRack reports whether a lost disk is neither rebuilt nor replaced by a spare, because its
 // whole rack is down (P14). A switch or a power feed has then failed, and the data is most likely
 // intact. An operator can still evacuate the disk.
 func AwaitsRack(s *membership.State, d *membership.Disk) bool {
-	return d.State == membership.DiskOK && !d.Leaving(s) && membership.Racks(s.Nodes).Down(d.Node) &&
-		!rule.Off("P14")
+	return d.State == membership.DiskOK && !d.Leaving(s) && membership.Racks(s.Nodes).Down(d.Node)
 }
 
 // countRacks returns the number of racks that have disks, or 0 if no rack is named.
 func countRacks(s *membership.State, space membership.Space) int {
-	if !membership.Racks(s.Nodes).Named() || rule.Off("P11_MOVES") {
+	if !membership.Racks(s.Nodes).Named() {
 		return 0
 	}
 	return placement.ByRack.Count(space.Only(s.Eligible(membership.NodeNeedsRack)))
@@ -68,7 +66,7 @@ func (p *scheduler) noteWeakened(v *membership.Volume, disks []raid.DiskID, pari
 func (p *scheduler) spreadOverRacks(v *membership.Volume) {
 	limit := v.Choice.PerRack
 	if p.racks == 0 || limit == 0 || v.Choice.Busy() || p.before.MostInRack(v).Shards <= limit ||
-		p.whyImmobile(v).exists() || rule.Off("P11_RESTORE") {
+		p.whyImmobile(v).exists() {
 		return
 	}
 	lasting := p.before.Lasting(p.s, v)
@@ -94,7 +92,7 @@ func (p *scheduler) spreadOverRacks(v *membership.Volume) {
 // that disk were in the given node. It returns 0 if no rack is named.
 func rackCrowding(s *membership.State, disk raid.DiskID, node raid.NodeID) (sum int) {
 	racks := membership.Racks(s.Nodes)
-	if !racks.Named() || rule.Off("P11_SPARE") {
+	if !racks.Named() {
 		return 0
 	}
 	space := s.Space()

@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Rebalancing starts when free space differs by startPercent of the larger machine or disk, and
@@ -99,7 +98,7 @@ func (p *rebalancer) moveOne(a, b *machineState) bool {
 func (p *rebalancer) destination(k extentKey, from *diskState, g *machineState) *diskState {
 	p.steps++
 	v, mib := k.vol, p.mib(k)
-	pinned := len(v.Choice.Disks) > 0 && !rule.Off("SPREAD_CHOSEN")
+	pinned := len(v.Choice.Disks) > 0
 	if pinned || v.Frozen() || v.Choice.Busy() || v.Choice.Suits(from.row) < membership.Suitable {
 		return nil
 	}

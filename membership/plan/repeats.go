@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/membership/consensus"
-	"clade/raid/rule"
 )
 
 // made is a recent decision.
@@ -31,7 +30,7 @@ func (p *Planner) once(nowNs int64, key string) bool {
 func (p *Planner) oncePerEpoch(nowNs int64, kind string, v *membership.Volume) bool {
 	key := epochKey(kind, v)
 	first := p.once(nowNs, key)
-	p.made[key].awaitsLog = !rule.Off("REPEAT_BACKLOG")
+	p.made[key].awaitsLog = true
 	return first
 }
 

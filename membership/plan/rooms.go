@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 const (
@@ -31,7 +30,7 @@ func (p *Planner) planRooms(s *membership.State, h *Health, nowNs int64) []Decis
 	}
 	winner := s.Rooms.Winner
 	lastedNs := nowNs - p.rooms.sinceNs
-	over := !cut && (lastedNs >= WinnerPatienceNs || rule.Off("ROOMS_PATIENCE")) && !rule.Off("ROOMS_OVER")
+	over := !cut && lastedNs >= WinnerPatienceNs
 	switch {
 	case winner == "" && (!cut || lastedNs < cutAfterNs):
 	case !p.once(nowNs, keyOf("rooms", winner)): // what follows visits every volume
@@ -42,7 +41,7 @@ func (p *Planner) planRooms(s *membership.State, h *Health, nowNs int64) []Decis
 	case over || h.Rooms.Named(winner) == nil:
 		return []Decision{{Propose: &membership.SetWinner{Was: winner},
 			Why: "the racks reach each other again, or one of them is down"}}
-	case !rule.Off("ROOMS_MOVE"):
+	default:
 		return p.gather(s, h, nowNs)
 	}
 	return nil
@@ -77,7 +76,7 @@ func (h *Health) merits(s *membership.State, room *membership.Room, nowNs int64)
 	var servable, owned int
 	for _, v := range s.Volumes {
 		inBothRooms := !v.Data.Disks().SubsetOf(room.Disks)
-		servable += boolRank(inBothRooms && h.CanServe(s, room, v, nowNs) && !rule.Off("ROOMS_ABLE"))
+		servable += boolRank(inBothRooms && h.CanServe(s, room, v, nowNs))
 		owned += boolRank(membership.Racks(s.Nodes).Name(v.Data.Owner) == room.Name)
 	}
 	var inService, hearsHosts, connected bool
@@ -89,7 +88,7 @@ func (h *Health) merits(s *membership.State, room *membership.Room, nowNs int64)
 			connected = connected || len(h.node(n.ID).Controllers) > 0
 		}
 	}
-	preferred := room.Name == s.Rooms.Preferred && !rule.Off("ROOMS_PREFER")
+	preferred := room.Name == s.Rooms.Preferred
 	return []int{servable, boolRank(inService), boolRank(preferred), boolRank(hearsHosts), boolRank(connected), owned}
 }
 

@@ -8,7 +8,6 @@ import (
 	"clade/membership"
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Migrations decides which shards migrate where. It is a pure function of the state, plans to the
@@ -79,7 +78,7 @@ const searchMax = 1 << 20
 // Migrations returns the schedule of all migrations that are due.
 func Migrations(s *membership.State, opt Options) *Schedule {
 	best := schedule(s, opt, yieldNothing)
-	if !slices.ContainsFunc(s.Volumes, (*membership.Volume).WantsLayout) || rule.Off("REBUILD_SPACE") {
+	if !slices.ContainsFunc(s.Volumes, (*membership.Volume).WantsLayout) {
 		return best
 	}
 	starved := func(x Blocked) bool { return x.Reason == membership.MoveLost && x.NoSpace }
@@ -253,9 +252,6 @@ func newScheduler(s *membership.State, lost raid.DiskSet) *scheduler {
 // admit adds a disk to those that may receive shards.
 func (p *scheduler) admit(x *diskState) {
 	class := x.row.Class
-	if rule.Off("P4_REBALANCE") {
-		class = ""
-	}
 	i := slices.IndexFunc(p.groups, func(g *machineState) bool {
 		return g.disks[0].Machine == x.Machine && g.class == class
 	})

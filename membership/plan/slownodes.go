@@ -6,7 +6,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // A weak node sends heartbeats and keeps its lease, but its hosts wait: it gets too little CPU
@@ -80,7 +79,7 @@ func (all *weakNodes) ailing(n raid.NodeID) bool {
 // shuns reports whether a node should get a volume only if no other node can take it.
 func (all *weakNodes) shuns(n raid.NodeID, nowNs int64) bool {
 	w := all.of(n)
-	return w != nil && (w.why != "" || (nowNs < w.untilNs && !rule.Off("WEAK_FORGOTTEN")))
+	return w != nil && (w.why != "" || nowNs < w.untilNs)
 }
 
 // relieve notes that a volume is taken from the node.
@@ -178,9 +177,6 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
-		if rule.Off("ALL_WEAK") {
-			return true
-		}
 		return nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(s, h, v, n, own, nowNs)
 	})
 	if n != nil {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // A failover of thousands of volumes takes seconds of CPU time on every node. If nodes are short of
@@ -47,7 +46,7 @@ func (x *Stall) GraceNs(s *membership.State) int64 {
 }
 
 func large(s *membership.State) bool {
-	return len(s.Volumes) > takeoverVolumes && !rule.Off("STALL_GRACE")
+	return len(s.Volumes) > takeoverVolumes
 }
 
 // suspectAfterNs returns after how long a silence a node's term is revoked. h may be nil.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // This file says which nodes can serve a volume's hosts. The planner and the status both use it.
@@ -47,7 +46,7 @@ func configuredIn(s *membership.State) (configured Transports) {
 // neededBy is Needed in a cluster that is configured for t. If that is only AoE, even a volume
 // without hosts needs it, to be ready for the first one.
 func (t Transports) neededBy(v *membership.Volume) (needed Transports) {
-	if t == AoE || v.Access.AdmitsAoE() || rule.Off("SAN_ONLY_AOE") {
+	if t == AoE || v.Access.AdmitsAoE() {
 		needed |= AoE
 	}
 	if v.Access.UsesNVMe() {

@@ -8,7 +8,6 @@ import (
 	"clade/membership"
 	"clade/membership/consensus"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 func keyOf(parts ...any) string { return fmt.Sprint(parts...) }
@@ -35,7 +34,7 @@ func (p *Planner) planVoters(s *membership.State, h *Health, v *consensus.View, 
 // must be admitted, and replaced ones must leave. Machines that are powered off keep their votes.
 func (p *Planner) planAdmissions(s *membership.State, h *Health, v *consensus.View, nowNs int64) []Decision {
 	pending := func(n membership.Node) bool { return n.Successor != 0 || (!n.Leaving && v.Member(n.ID) == nil) }
-	if !s.Has(membership.CapReplace) || !slices.ContainsFunc(s.Nodes, pending) || rule.Off("REPLACE_SITE_OFF") {
+	if !s.Has(membership.CapReplace) || !slices.ContainsFunc(s.Nodes, pending) {
 		return nil
 	}
 	noneLost := *h
@@ -51,7 +50,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 		return p.voterChangeStep(s, h, v, conf)
 	}
 	stay, lost := staying(s, h, nowNs)
-	shared := (membership.Machines(s.Nodes).Shared() && !rule.Off("N2")) || membership.Racks(s.Nodes).Named()
+	shared := membership.Machines(s.Nodes).Shared() || membership.Racks(s.Nodes).Named()
 	for i := range s.Nodes { // outside a change, Raft's voters equal the lease voters
 		n := &s.Nodes[i]
 		m := v.Member(n.ID)
@@ -114,7 +113,7 @@ func (p *Planner) voterStep(s *membership.State, h *Health, v *consensus.View, n
 
 // awaitsVote reports whether the successor of a replaced voter is to take over its vote.
 func awaitsVote(s *membership.State, successor *membership.Node) bool {
-	return !successor.Leaving && !slices.Contains(s.Voters.Cur, successor.ID) && !rule.Off("REPLACE_SWAP")
+	return !successor.Leaving && !slices.Contains(s.Voters.Cur, successor.ID)
 }
 
 // mayVote reports whether a node without a vote is up and has caught up.
@@ -256,9 +255,6 @@ func wantedVoters(cur []raid.NodeID, fit []*membership.Node, leader raid.NodeID,
 		return cmp.Compare(rank(a), rank(b))
 	})
 	machine, rack := together((*membership.Node).Beside), together((*membership.Node).InRackOf)
-	if rule.Off("P13") {
-		rack = machine
-	}
 	// Of two racks, one has a majority anyway. The votes should then survive any machine.
 	first, second := rack, machine
 	if rack.groups(fit) < 3 {

@@ -4,7 +4,6 @@ import (
 	"maps"
 
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // Drains and rebalancing hand volumes off in waves. A wave begins when the previous one has ended,
@@ -34,7 +33,7 @@ type wave struct {
 
 // pending reports whether the wave may still apply. Raft keeps the order of its proposals.
 func (w wave) pending(s *membership.State, nowNs int64) bool {
-	if w.last == nil || nowNs-w.atNs >= handoffHoldMinNs || rule.Off("WAVE_PENDING") {
+	if w.last == nil || nowNs-w.atNs >= handoffHoldMinNs {
 		return false
 	}
 	v := s.Volume(w.last.ID())
@@ -57,7 +56,7 @@ func (p *Planner) handOffSome(cause handoffRule, volumes []*membership.Volume, s
 	owned = maps.Clone(owned)
 	for _, v := range volumes {
 		used := h.inUse(v)
-		if used && inUse >= waveInUse && !rule.Off("WAVE_IN_USE") {
+		if used && inUse >= waveInUse {
 			continue
 		}
 		move, wanted := p.handOff(cause, s, h, v, owned, nowNs)
@@ -88,7 +87,7 @@ func (h *Health) inUse(v *membership.Volume) bool {
 func (h *Health) inUseFirst(volumes []*membership.Volume) []*membership.Volume {
 	var used, idle []*membership.Volume
 	for _, v := range volumes {
-		if h.inUse(v) && !rule.Off("IN_USE_FIRST") {
+		if h.inUse(v) {
 			used = append(used, v)
 		} else {
 			idle = append(idle, v)

@@ -1,9 +1,6 @@
 package blockmap
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // change collects the host data and the map blocks that one request changes. They go to the owner
 // as a single request (V1).
@@ -69,33 +66,14 @@ func (m *Map) commit(o *op) {
 	m.head.changes++
 	m.alloc.counter.updateHints()
 	m.head.parts = max(m.head.parts, uint32(m.space.usable()))
-	if !rule.Off("V2") || m.rooted() {
-		b := m.cache.put(m.cfg.Home, nil)
-		m.head.encode(b.data, &m.cfg)
-		c.touch(b)
-	}
-	if rule.Off("V1") && len(c.data) > 0 { // the map first, then the data
-		data, pieces := append([][]byte(nil), c.data...), append([]raid.Piece(nil), c.pieces...)
-		c.data, c.pieces = nil, nil
-		first := m.ops.take(Write)
-		first.then = func(raid.DoneKind, [][]byte) {}
-		m.handChange(first)
-		c.data, c.pieces, c.blocks = data, pieces, nil
-	}
+	b := m.cache.put(m.cfg.Home, nil)
+	m.head.encode(b.data, &m.cfg)
+	c.touch(b)
 	o.fresh = append(o.fresh, m.alloc.allocated()...)
 	m.alloc.forgetFound()
 	if !m.combine(o) {
 		m.handChange(o)
 	}
-}
-
-// rooted reports whether the head has changed in more than its counters. If it has not, a mutation
-// omits the head.
-func (m *Map) rooted() bool {
-	b := m.cache.get(m.cfg.Home)
-	old := head{}
-	return b == nil || old.decode(b.data, &m.cfg) != nil || old.root != m.head.root || old.gen != m.head.gen || old.deleting != m.head.deleting ||
-		old.cursor != m.head.cursor || old.parent != m.head.parent
 }
 
 func (m *Map) handChange(o *op) {
@@ -139,9 +117,7 @@ func (o *op) header(nowNs int64) raid.ReqHeader {
 
 // hand adds a request for the owner.
 func (m *Map) hand(kind Kind, o *op, io raid.IO) {
-	if !rule.Off("COMBINE_ORDER") {
-		m.sendCombined()
-	}
+	m.sendCombined()
 	o.round = m.round // the map may have discarded its state while o waited
 	io.Token, io.Req, io.Era, io.Mapped = o.id, o.header(m.now), o.round, true
 	io.Allocated = io.Offset >= m.cfg.Home*raid.BlockBytes

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Range is a part of a volume, in blocks.
@@ -49,7 +48,7 @@ func (k *Keeper) Changes(token uint64, older, newer uint32, from uint64) {
 		if home.To > from {
 			w = w.union(home)
 		}
-		if older == 0 && from < k.m.head.clone.blocks && !rule.Off("INHERIT_SEND") {
+		if older == 0 && from < k.m.head.clone.blocks {
 			var done bool
 			if w, ok, done = k.m.Clone.withInherited(j, beganNs, w); !ok {
 				return done

@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A clone is a thin volume that reads the blocks it has never written from a snapshot of another
@@ -78,10 +77,8 @@ func (c *Clone) locate(l uint64) (s source, ok bool) {
 
 // unlink removes a block that is being freed from the base tree.
 func (c *Clone) unlink(leaf *block, l uint64) {
-	if !rule.Off("BASE_UNLINK") {
-		leaf.setEntry(c.m.shape.index(c.m.shape.levels-1, l), 0)
-		c.m.change.touch(leaf)
-	}
+	leaf.setEntry(c.m.shape.index(c.m.shape.levels-1, l), 0)
+	c.m.change.touch(leaf)
 }
 
 // inheritance is what a request has received from the parent, and whether it waits for more.
@@ -106,10 +103,6 @@ func (c *Clone) await(o *op, r Range) {
 		return
 	}
 	a := c.ask(Fetch{From: r.From, To: r.To, Background: o.sent.background}, false)
-	if a.lost && rule.Off("INHERIT_LOST") {
-		o.receive(r, make([]byte, (r.To-r.From)*raid.BlockBytes))
-		a = attempt{}
-	}
 	in := &o.inherit
 	if retryNs := a.atNs + c.fetches.intervalNs(); !in.waits || retryNs < in.retryNs {
 		in.retryNs = retryNs
@@ -152,7 +145,7 @@ func (o *op) receive(r Range, data []byte) {
 func (c *Clone) expire() {
 	m := c.m
 	c.fetches.tidy(m.now)
-	for i := 0; i < len(m.waiting) && c.fetches.overdue(m.now, m.waiting[i].sent.atNs) && !rule.Off("INHERIT_EXPIRE"); {
+	for i := 0; i < len(m.waiting) && c.fetches.overdue(m.now, m.waiting[i].sent.atNs); {
 		o, kind := m.waiting[i], raid.DoneDropped
 		if o.kind == Barrier {
 			i++
@@ -170,7 +163,7 @@ func (c *Clone) expire() {
 // fencing and handoffs do not wait for the parent. Hosts send them again. Barriers stay.
 func (c *Clone) DropWaiting() {
 	m := c.m
-	if !rule.Off("INHERIT_DROP") && (m.head.clone.dependent() || (!m.known && m.cfg.Origin.Blocks != 0)) {
+	if m.head.clone.dependent() || (!m.known && m.cfg.Origin.Blocks != 0) {
 		m.refuseAll(func(o *op) bool { return o.kind != Barrier })
 	}
 }

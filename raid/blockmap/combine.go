@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Each allocating write carries the head, a bitmap block and a leaf, which is more than the data of
@@ -61,11 +60,11 @@ func blocksOf(pieces []raid.Piece) iter.Seq[uint64] {
 // combine adds the current change to the combined request, and reports whether it has.
 func (m *Map) combine(o *op) bool {
 	c, all := &m.change, &m.ops.combined
-	if !o.streaming(&m.shape) || m.now < all.pausedToNs || rule.Off("COMBINE") {
+	if !o.streaming(&m.shape) || m.now < all.pausedToNs {
 		return false
 	}
 	limit := fullShape.commitBlocks
-	if m.cfg.BatchBlocks != nil && !rule.Off("COMBINE_QUOTA") {
+	if m.cfg.BatchBlocks != nil {
 		limit = min(limit, m.cfg.BatchBlocks())
 	}
 	if !all.accepts(c, o, limit) {
@@ -106,7 +105,7 @@ func (all *combined) accepts(c *change, o *op, limit int) bool {
 		overlaps = overlaps || included
 		blocks++
 	}
-	return (!overlaps || rule.Off("COMBINE_OVERLAP")) && blocks <= limit &&
+	return !overlaps && blocks <= limit &&
 		o.sent.background == all.ops[0].sent.background
 }
 
@@ -165,7 +164,7 @@ func (m *Map) sendCombined() {
 // endCombined answers the writes that shared the request of o. After an error the hosts resend them
 // all, and each then succeeds or fails on its own.
 func (m *Map) endCombined(o *op, kind raid.DoneKind) {
-	if kind == raid.DoneUnreadable && !rule.Off("COMBINE_BLAME") {
+	if kind == raid.DoneUnreadable {
 		kind = raid.DoneDropped
 		m.ops.combined.pausedToNs = m.now + combinePauseNs
 	}

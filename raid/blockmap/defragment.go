@@ -1,10 +1,6 @@
 package blockmap
 
-import (
-	"errors"
-
-	"clade/raid/rule"
-)
+import "errors"
 
 // A run of defragmenting is one pass over the live tree, which moves the data of each fragmented
 // leaf to open segments. When there are none, the pass waits for the pool to grow, or for another
@@ -58,7 +54,7 @@ type Defragmentation struct {
 // Defragmentation returns the state, including changes that have not committed yet.
 func (s *Sweep) Defragmentation() Defragmentation {
 	h := &s.m.head.sweep
-	funded := s.automatic && (h.Credit > 0 || rule.Off("DEFRAG_CREDIT"))
+	funded := s.automatic && h.Credit > 0
 	stale := (!h.Measured && s.dataBlocks() > 0) || h.Changed > s.dataBlocks()/staleShare
 	return Defragmentation{
 		Measured: h.Measured, Percent: int(h.Percent), Stale: stale,
@@ -213,7 +209,7 @@ func (s *Sweep) order(token uint64) error {
 // canSpare reports whether an optional move can run without making a host wait for space. A thick
 // volume without snapshots must always find some. Each move frees as much as it takes.
 func (a *allocator) canSpare() bool {
-	return a.free()-int64(a.shape.moveBlocks) >= a.shape.spareBlocks || rule.Off("DEFRAG_SPARE")
+	return a.free()-int64(a.shape.moveBlocks) >= a.shape.spareBlocks
 }
 
 // sparing returns a search for the blocks of an optional move.

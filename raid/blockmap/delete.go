@@ -1,7 +1,5 @@
 package blockmap
 
-import "clade/raid/rule"
-
 // A deletion walks the trees of the snapshot and of its child in small steps, and frees the blocks
 // that only the deleted snapshot refers to. The head records the progress, so the next owner
 // resumes the deletion.
@@ -23,7 +21,7 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 		switch {
 		case !ok:
 			return false
-		case s == nil, s.Flags&flags != flags && !rule.Off("RETAINED"):
+		case s == nil, s.Flags&flags != flags:
 			return j.fail(ErrNone)
 		case k.Pin(s) != nil:
 			return j.fail(k.Pin(s))
@@ -40,7 +38,7 @@ func (k *Keeper) deleteIf(token uint64, gen, flags uint32) {
 // with two children stays until it has only one, because each child would treat the shared blocks
 // as its own (V9).
 func (k *Keeper) beginDeletion(s *Snapshot) bool {
-	if k.m.head.deleting != 0 || (k.successors(s) > 1 && !rule.Off("V9")) {
+	if k.m.head.deleting != 0 || k.successors(s) > 1 {
 		return false
 	}
 	k.m.head.deleting, k.m.head.below, k.m.head.cursor = s.Gen, s.Parent, 0
@@ -124,7 +122,7 @@ func (k *Keeper) step() bool {
 		return true
 	}
 	s := &k.table[k.slot(k.m.head.deleting)]
-	if (k.marking && !rule.Off("V4")) || (k.m.readers[s.Gen] > 0 && !rule.Off("V4b")) {
+	if k.marking || k.m.readers[s.Gen] > 0 {
 		k.steps = false
 		return true
 	}

@@ -5,8 +5,6 @@ import (
 	"errors"
 	"maps"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // Random overwrites leave a little free space in every segment, and none open. An evacuation opens
@@ -119,7 +117,7 @@ func (s *Sweep) evacuate(token uint64) error {
 // are then all free, and usually close enough to be read together.
 func (s *Sweep) findOrdered(n int) (ok, none bool) {
 	m, r, e := s.m, &s.m.space, &s.evacuation
-	if ok, none = m.alloc.findOpen(n); !none || rule.Off("DEFRAG_HOLES") {
+	if ok, none = m.alloc.findOpen(n); !none {
 		return ok, none
 	}
 	for len(e.cleared) > 0 {

@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ErrParent means that a job needs data that the clone's parent cannot provide.
@@ -73,15 +72,13 @@ func (t *fetchTable) patienceNs() int64 { return 4 * t.intervalNs() }
 
 // answered ends a fetch that has succeeded.
 func (t *fetchTable) answered(nowNs int64, f Fetch) {
-	if !rule.Off("INHERIT_SLOW") {
-		t.replyNs = max(min(nowNs-t.recent[f].firstNs, resendMaxNs), t.replyNs-t.replyNs/8)
-	}
+	t.replyNs = max(min(nowNs-t.recent[f].firstNs, resendMaxNs), t.replyNs-t.replyNs/8)
 	delete(t.recent, f)
 }
 
 // overdue reports whether a request or job that began at a time should stop waiting.
 func (t *fetchTable) overdue(nowNs, beganNs int64) bool {
-	silent := (t.unanswered && nowNs-t.firstNs >= t.patienceNs()) || rule.Off("INHERIT_BUSY")
+	silent := t.unanswered && nowNs-t.firstNs >= t.patienceNs()
 	return (silent && nowNs-beganNs >= t.patienceNs()) || nowNs-beganNs >= stuckNs
 }
 
@@ -182,7 +179,7 @@ func (c *Clone) settle(r Reply) (wanted bool) {
 			if a.flatten {
 				c.flatten.stage(r)
 			}
-		case f == r.Fetch || rule.Off("INHERIT_JOIN"):
+		case f == r.Fetch:
 			t.recent[f] = attempt{atNs: c.m.now, lost: true, alone: true}
 		case !a.alone:
 			t.recent[f] = attempt{firstNs: c.m.now, atNs: c.m.now - t.intervalNs(), flatten: a.flatten, alone: true}
@@ -200,9 +197,6 @@ func (c *Clone) deliver(r *Reply) {
 			return false
 		case !r.Lost:
 			o.receive(Range{r.From, r.To}, r.Data)
-		case rule.Off("INHERIT_REWALK"):
-			c.m.answer(o, raid.DoneUnreadable, nil)
-			return true
 		}
 		o.inherit.retryNs = 0
 		return false

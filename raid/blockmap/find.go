@@ -1,9 +1,6 @@
 package blockmap
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // findSteps bounds the blocks of the map that one Find looks at.
 const findSteps = 256
@@ -21,7 +18,7 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	if m.cfg.Thin() && m.ready() {
 		r = m.nextData(m.head.root, within)
 	}
-	if m.known && within.From < m.head.clone.blocks && !rule.Off("INHERIT_FIND") {
+	if m.known && within.From < m.head.clone.blocks {
 		if x := m.Clone.nextInherited(within); x.From < r.From || (x.From == r.From && x.To > r.To) {
 			r = x
 		}
@@ -29,10 +26,6 @@ func (m *Map) Find(token uint64, within Range, answer func(Range) []byte) {
 	o.token, o.sent.atNs, o.data = token, m.now, answer(r)
 	if m.known && m.head.incomplete() { // a backup would mistake blocks that have not arrived for holes
 		m.answer(o, DoneIncomplete, nil)
-		return
-	}
-	if rule.Off("V7_FIND") {
-		m.answer(o, raid.DoneRead, [][]byte{o.data})
 		return
 	}
 	m.hand(Read, o, raid.IO{Offset: m.cfg.Home * raid.BlockBytes, Bytes: raid.SectorBytes})

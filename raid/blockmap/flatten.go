@@ -4,7 +4,6 @@ import (
 	"maps"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // baseGen is the generation of the base tree's entries. No snapshot shares a map block of the base
@@ -51,7 +50,7 @@ func (c *Clone) Flatten(token uint64) {
 		case !h.dependent():
 			c.report(Result{Token: token, Next: h.cursor})
 			return true
-		case cancels != f.cancels, h.cancelled() && !rule.Off("FLATTEN_RESTART"):
+		case cancels != f.cancels, h.cancelled():
 			return j.fail(ErrBusy)
 		case c.m.now < f.retryNs:
 			return c.stall(j, beganNs, false)
@@ -72,10 +71,6 @@ func (c *Clone) Flatten(token uint64) {
 
 // report answers with the state in memory as soon as that state has committed.
 func (c *Clone) report(r Result) {
-	if rule.Off("FLATTEN_COMMIT") {
-		c.m.Snapshots.result(r)
-		return
-	}
 	c.m.Snapshots.fence(r, nil)
 }
 
@@ -88,7 +83,7 @@ func (c *Clone) CancelFlatten(token uint64) {
 		switch {
 		case !c.m.ready():
 			return false
-		case h.cursor == 0 || (!h.dependent() && !rule.Off("FLATTEN_VOID")):
+		case h.cursor == 0 || !h.dependent():
 			c.report(Result{Token: token, Next: h.cursor, More: h.dependent()})
 		default:
 			c.m.change.begin()
@@ -105,8 +100,8 @@ func (c *Clone) oldestRoot() entry {
 	k := &c.m.Snapshots
 	for i := range k.table[:c.m.head.tables*perTable] {
 		switch s := &k.table[i]; {
-		case s.Gen == 0 || s.Parent != 0 || rule.Off("FLATTEN_OLDEST"):
-		case s.Gen == c.m.head.deleting && !rule.Off("FLATTEN_FREED"):
+		case s.Gen == 0 || s.Parent != 0:
+		case s.Gen == c.m.head.deleting:
 			return k.successorRoot(s)
 		default:
 			return s.root
@@ -194,9 +189,6 @@ func (s *flattenStep) fetch() {
 	s.fetches++
 	if s.c.ask(Fetch{From: r.From, To: r.To}, true).lost && r.From == s.to {
 		s.lost = true
-		if rule.Off("FLATTEN_LOST") {
-			s.to = r.To
-		}
 	}
 }
 

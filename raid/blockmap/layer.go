@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"errors"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // All trees refer to a block at the same logical address. So the references to a block are found by
@@ -41,16 +39,14 @@ func (k *Keeper) roots() references {
 	entries, doomed := []entry{h.root}, entry(0)
 	for i := range k.table {
 		switch s := &k.table[i]; {
-		case s.Gen == 0, s.Flags&Deleted != 0 && rule.Off("MOVE_HIDDEN"):
+		case s.Gen == 0:
 		case s.Gen == h.deleting:
 			doomed = s.root
 		default:
 			entries = append(entries, s.root)
 		}
 	}
-	if !rule.Off("BASE_VACATE") {
-		entries = append(entries, h.clone.base)
-	}
+	entries = append(entries, h.clone.base)
 	return newReferences(entries, doomed)
 }
 
@@ -124,7 +120,7 @@ func (m *Map) loadLayer(refs references, depth int, l uint64) (y layer, err erro
 		return y, err
 	}
 	y.doomed = y.blocks[len(y.blocks)-1]
-	if first := m.shape.start(depth, l); m.head.cursor > first && !rule.Off("MOVE_FREED") {
+	if first := m.shape.start(depth, l); m.head.cursor > first {
 		y.freed = (m.head.cursor - first) >> m.shape.bits(depth+1)
 	}
 	return y, nil

@@ -4,8 +4,6 @@ import (
 	"cmp"
 	"encoding/binary"
 	"errors"
-
-	"clade/raid/rule"
 )
 
 // Errors of replicated volumes.
@@ -84,11 +82,11 @@ func (l *Link) Pins(id [16]byte) bool {
 	if l.Role == Replica && id != [16]byte{} && (id == l.Group.Complete || id == l.Group.Chosen) {
 		return true
 	}
-	return l.Names(id) && (!l.Unpinned || id == l.Current) && !rule.Off("LINK_PIN")
+	return l.Names(id) && (!l.Unpinned || id == l.Current)
 }
 
 // closed reports whether only replication may use the volume's present contents.
-func (l *Link) closed() bool { return l.Role == Replica && !rule.Off("REPLICA_CLOSED") }
+func (l *Link) closed() bool { return l.Role == Replica }
 
 // Offsets in the link's region of the head.
 const (
@@ -241,7 +239,7 @@ func (e *Edit) Check(has *Result) error {
 // apply makes the change in memory, or fails without any change.
 func (e *Edit) apply(k *Keeper) error {
 	h := &k.m.head
-	if e.Link.Role == Replica && h.link.Role == Primary && k.m.ops.hosts > 0 && !rule.Off("DEMOTE_DRAIN") {
+	if e.Link.Role == Replica && h.link.Role == Primary && k.m.ops.hosts > 0 {
 		return ErrOpen
 	}
 	switch to := cmp.Or(e.To, e.Link.Current); {

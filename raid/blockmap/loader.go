@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // loader reads the blocks that the map needs for itself, and knows which of them are being read or
@@ -100,16 +99,12 @@ func (l *loader) unreadable() bool { return l.lack != 0 && l.lost[l.lack-1] }
 func (l *loader) pin(places []uint64) (blocks []*block, err error) {
 	missing := 0
 	for _, place := range places {
-		if !rule.Off("MOVE_PIN") {
-			l.cache.pinned[place] = true
-		}
+		l.cache.pinned[place] = true
 		switch b := l.cache.get(place); {
 		case b != nil:
 			blocks = append(blocks, b)
 		case l.lost[place] || !l.cfg.contains(place):
-			if !rule.Off("MOVE_LOST_MAP") {
-				return nil, ErrLost
-			}
+			return nil, ErrLost
 		case missing < sweepLoads:
 			missing++
 			l.block(place)
@@ -124,7 +119,7 @@ func (l *loader) pin(places []uint64) (blocks []*block, err error) {
 // doesWithout reports whether a block that a write would like to read is unreadable. The write
 // remembers that, or it would read two such blocks alternately and forever.
 func (l *loader) doesWithout(o *op, place uint64) bool {
-	if slices.Contains(o.write.unreadable, place) && !rule.Off("BITMAPS_LOST") {
+	if slices.Contains(o.write.unreadable, place) {
 		return true
 	}
 	if l.lost[place] {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // zeroedBlocksMax ends a change of ZeroUnused after the row that reaches it.
@@ -31,7 +30,7 @@ func (k *Keeper) ZeroUnused(token uint64, list *LostRows) {
 		rows := list.Rows
 		for ; len(rows) > 0 && len(blocks) < zeroedBlocksMax; rows = rows[1:] {
 			m.loader.lack = 0
-			if !slices.ContainsFunc(rows[0], m.mayBeInUse) || rule.Off("ZERO_ONLY_UNUSED") {
+			if !slices.ContainsFunc(rows[0], m.mayBeInUse) {
 				blocks = append(blocks, rows[0]...)
 			} else if m.loader.lack != 0 {
 				return false

@@ -218,7 +218,7 @@ func (t *opTable) take(kind Kind) *op {
 // acknowledged last, and yet be overwritten.
 func (t *opTable) pass(o *op) {
 	for _, x := range t.list {
-		if x.kind == Write && x.number < o.number && x.first <= o.last && o.first <= x.last && x.number != 0 && !rule.Off("REPEAT_PASSED") {
+		if x.kind == Write && x.number < o.number && x.first <= o.last && o.first <= x.last && x.number != 0 {
 			x.gaps = true
 		}
 	}
@@ -258,12 +258,7 @@ func (m *Map) readBlocks(place, n uint64, done func(raid.DoneKind, [][]byte)) {
 // forget discards the cached state, because a change on which it depends was dropped (V8). Requests
 // that have not reached the owner yet are dropped here.
 func (m *Map) forget() {
-	if rule.Off("V8") {
-		return
-	}
-	if !rule.Off("COMBINE_FORGET") {
-		m.sendCombined()
-	}
+	m.sendCombined()
 	m.round++
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false

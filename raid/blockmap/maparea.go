@@ -1,9 +1,6 @@
 package blockmap
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // A disk writes a sequential overwrite only once if it covers a whole region (store/longwrites.go).
 // One block of the map among the data would prevent that. So the map blocks that sequential writes
@@ -42,7 +39,7 @@ func (a *mapArea) align(alloc *allocator, o *op, blocks int) {
 	}
 	a.streamed += uint64(blocks)
 	a.streamAt = o.last + 1
-	if a.streamed < alignAfter || alloc.cfg.K == 1 || rule.Off("ALIGN_STREAM") {
+	if a.streamed < alignAfter || alloc.cfg.K == 1 {
 		return
 	}
 	a.streamed = 0

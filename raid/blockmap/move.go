@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Why blocks cannot be moved, besides ErrLost and ErrFull.
@@ -51,8 +50,6 @@ func (p *pendingMove) stage(m *Map, places []uint64) {
 			for i := range places {
 				p.stage(m, places[i:i+1])
 			}
-		case rule.Off("MOVE_LOST_DATA"):
-			p.staged[places[0]] = zeroBlock[:]
 		default:
 			p.failed = cmp.Or(p.failed, ErrUnreadable)
 			m.Snapshots.Sweep.unreadable = max(m.Snapshots.Sweep.unreadable, places[0]+1)
@@ -80,7 +77,7 @@ func (s *Sweep) overwritten(io *raid.IO) {
 	}
 	for place := range blocksOf(pieces) {
 		s.superseded(place)
-		if s.pending != nil && !rule.Off("MOVE_OVERWRITTEN") {
+		if s.pending != nil {
 			delete(s.pending.staged, place)
 		}
 	}
@@ -114,9 +111,6 @@ func (r *freeSpace) bitmapsOf(places []uint64) (bitmaps []uint64) {
 
 // prepareRelease loads the bitmap blocks of the old locations. Without them, release would leak.
 func (a *allocator) prepareRelease(list []relocation) error {
-	if rule.Off("MOVE_BITMAPS") {
-		return nil
-	}
 	bitmaps := a.space.bitmapsOf(sources(list))
 	if slices.ContainsFunc(bitmaps, func(place uint64) bool { return a.space.stuck[place] }) {
 		return ErrUnwritable
@@ -147,7 +141,7 @@ func (s *Sweep) movable() (list []relocation, above layer, err error) {
 	}
 	isData := p.depth == m.shape.levels
 	for _, x := range p.blocks {
-		if (!isData || p.staged[x.source()] != nil) && (inUse(x) || rule.Off("MOVE_RELEASED")) {
+		if (!isData || p.staged[x.source()] != nil) && inUse(x) {
 			list = append(list, x)
 		}
 	}
@@ -190,7 +184,7 @@ const quotaBlocksMin = 32
 // quotaBlocks returns how many blocks a commit of a move should have at most. A larger commit would
 // use up the volume's journal quota, and hosts would wait until the disks had applied it.
 func (m *Map) quotaBlocks() int {
-	if m.cfg.BatchBlocks == nil || rule.Off("MOVE_QUOTA") {
+	if m.cfg.BatchBlocks == nil {
 		return fullShape.commitBlocks
 	}
 	return max(m.cfg.BatchBlocks(), quotaBlocksMin)
@@ -201,7 +195,7 @@ func (m *Map) quotaBlocks() int {
 func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err error) {
 	m := s.m
 	// Snapshot.Same compares roots directly, so a record must never redirect one.
-	mayRecord := (s.records || rule.Off("MOVE_LEVEL")) && (s.pending.depth > 0 || rule.Off("MOVE_ROOTS"))
+	mayRecord := s.records && s.pending.depth > 0
 	for n = len(list); n > 0; n /= 2 {
 		if ok, full := s.pending.find(n); full {
 			err = ErrFull
@@ -236,12 +230,6 @@ func (s *Sweep) copyBlocks(list []relocation) {
 	for i := range list {
 		x, place := &list[i], m.alloc.take(forData)
 		x.to = at(x.from.gen(), place)
-		if rule.Off("MOVE_GENERATION") {
-			x.to = at(m.head.gen, place)
-		}
-		if rule.Off("MOVE_UNCHANGED") {
-			m.head.written++
-		}
 		if p.depth == m.shape.levels {
 			m.change.write(place*raid.BlockBytes, p.staged[x.source()])
 		} else { // from the cache, which has the entries that were written while the move was pending
@@ -273,9 +261,6 @@ func (s *Sweep) start() (rest []relocation, err error) {
 	case n == 0:
 	case !atomic:
 		m.head.move = newMoveRecord(move{p.depth, p.address, list})
-		if rule.Off("MOVE_KEEP_OLD") {
-			m.alloc.releaseSources(list)
-		}
 	case p.depth == 0:
 		m.Snapshots.relinkRoots(list)
 		m.alloc.releaseSources(list)
@@ -296,9 +281,6 @@ func (m *Map) relink(referrers []*block, list []relocation) {
 			}
 		}
 		m.change.touch(b)
-		if rule.Off("V16") {
-			return
-		}
 	}
 }
 
@@ -331,12 +313,9 @@ func (s *Sweep) resume() error {
 	}
 	referrers := above.referrers(record.blocks, min(m.shape.relinkBlocks, m.quotaBlocks()-1))
 	if slices.ContainsFunc(referrers, func(b *block) bool { return m.space.stuck[b.place] }) {
-		if !rule.Off("MOVE_UNWRITABLE") {
-			return ErrUnwritable
-		}
-		referrers = nil
+		return ErrUnwritable
 	}
-	done := len(referrers) == 0 || rule.Off("MOVE_RELINK_ALL")
+	done := len(referrers) == 0
 	if done {
 		if err := m.alloc.prepareRelease(record.blocks); err != nil {
 			return err

@@ -1,10 +1,6 @@
 package blockmap
 
-import (
-	"encoding/binary"
-
-	"clade/raid/rule"
-)
+import "encoding/binary"
 
 // relocation is one block of a move.
 type relocation struct {
@@ -51,16 +47,13 @@ func newMoveRecord(mv move) moveRecord {
 // apply returns what a stored entry means. The old blocks stay allocated as long as the record
 // exists, so an old entry cannot mean anything but the moved block.
 func (r *moveRecord) apply(e entry) entry {
-	if to, moved := r.redirects[e]; moved && !rule.Off("MOVE_REDIRECT") {
+	if to, moved := r.redirects[e]; moved {
 		return to
 	}
 	return e
 }
 
 func (r *moveRecord) encode(b []byte) {
-	if rule.Off("MOVE_DURABLE") {
-		return
-	}
 	le := binary.LittleEndian
 	le.PutUint32(b, uint32(r.depth))
 	le.PutUint32(b[4:], uint32(len(r.blocks)))

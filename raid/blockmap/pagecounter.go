@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // pageCounter decides which bitmaps to read next, so that the index learns of free blocks. It also
@@ -99,7 +98,7 @@ func (c *pageCounter) uncountedHints(yield func(page int) bool) {
 	limit := uint32(c.space.usablePages())
 	for hint := range slices.Chunk(c.hints[:], 4) {
 		n := binary.LittleEndian.Uint32(hint)
-		inPool := n <= limit || rule.Off("HINT_RANGE")
+		inPool := n <= limit
 		if n != 0 && inPool && c.space.countable(int(n-1)) && !yield(int(n-1)) {
 			return
 		}
@@ -117,7 +116,7 @@ func (c *pageCounter) nextHint() (page int, ok bool) {
 // behind the pages of the first rank.
 func (c *pageCounter) updateHints() {
 	x := &c.space.index
-	if !x.reranked || rule.Off("HINTS") {
+	if !x.reranked {
 		return
 	}
 	x.reranked = false
@@ -132,7 +131,7 @@ func (c *pageCounter) updateHints() {
 	}
 	for rank := range x.byRank {
 		x.byRank[rank].around(0, c.space.usablePages())(add)
-		if rank == 0 && !rule.Off("HINTS_KEPT") {
+		if rank == 0 {
 			c.uncountedHints(add)
 		}
 	}

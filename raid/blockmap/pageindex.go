@@ -3,8 +3,6 @@ package blockmap
 import (
 	"math/bits"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // The bitmap of 10 TiB has 320 MiB, so an owner reads only as much of it as it needs. It counts the
@@ -112,7 +110,7 @@ func (r *freeSpace) reconsider() {
 
 // usablePages returns the number of pages in which blocks may be allocated (V18).
 func (r *freeSpace) usablePages() int {
-	if parts := r.usable(); parts < len(r.parts) && !rule.Off("V18") {
+	if parts := r.usable(); parts < len(r.parts) {
 		return r.parts[parts].page
 	}
 	return len(r.pages)

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Where a write's new blocks go decides how fast the volume can be read in order, years later:
@@ -82,9 +81,6 @@ func (p *placer) place(o *op, movable []item, data, maps int) (ok, full bool) {
 	case searchWaits:
 		ok = false
 	case searchShort:
-		if rule.Off("RELOCATE_OPTIONAL") {
-			data += len(optional)
-		}
 		ok, full = p.alloc.find(data + maps)
 	}
 	if !ok {
@@ -131,17 +127,17 @@ func (p *placer) relocations(o *op, items []item) (list []*item, ok bool) {
 	}
 	// The old locations rest for a moment (V6), during which other writes must still find space.
 	spare := p.alloc.free() - int64(len(r.rest.blocks)+len(items))
-	if spare < 2<<p.shape.fanBits && !rule.Off("RELOCATE_SPARE") {
+	if spare < 2<<p.shape.fanBits {
 		return nil, true
 	}
 	list, ok = p.relocated[:0], true
 	for i := range items {
 		x := &items[i]
-		if !x.mine || x.zeros || (!p.tree.ownsPath(x) && !rule.Off("RELOCATE_OWNED")) {
+		if !x.mine || x.zeros || !p.tree.ownsPath(x) {
 			continue
 		}
 		cached, waits := p.alloc.loadBitmapOf(o, x.place)
-		if cached || rule.Off("RELOCATE_BITMAP") {
+		if cached {
 			list = append(list, x)
 		}
 		ok = ok && !waits
@@ -155,12 +151,12 @@ func (p *placer) relocations(o *op, items []item) (list []*item, ok bool) {
 func (p *placer) worthRelocating(o *op, items []item) bool {
 	s := o.write.stream
 	allocates := slices.ContainsFunc(items, func(x item) bool { return !x.mine && !x.zeros })
-	if allocates && !rule.Off("RELOCATE_BETWEEN") {
+	if allocates {
 		s.relocateTo = max(s.relocateTo, o.last+p.shape.leafPart(32))
 	}
 	if o.last >= s.judgedTo {
 		s.judgedTo = p.shape.end(p.shape.levels-1, o.last)
-		if p.breaks(o.last) >= p.shape.leafPart(16) && !rule.Off("RELOCATE_FRAGMENTED") {
+		if p.breaks(o.last) >= p.shape.leafPart(16) {
 			s.relocateTo = max(s.relocateTo, s.judgedTo)
 		}
 	}

@@ -1,9 +1,6 @@
 package blockmap
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // leavesAhead covers more than a host has in flight. Otherwise a stream would stop at each leaf of
 // the map until the disks had read it.
@@ -41,7 +38,7 @@ func (m *Map) Locate(pieces []raid.Piece, snapshot uint32, from, to uint64) (_ [
 // loadLeavesFor loads the leaves ahead of a write's stream, whenever that enters another leaf.
 func (m *Map) loadLeavesFor(o *op) {
 	s, end := o.write.stream, m.shape.end(m.shape.levels-1, o.last)
-	if m.known && o.streaming(&m.shape) && end > s.loadedAt && !rule.Off("LEAVES_WRITTEN") {
+	if m.known && o.streaming(&m.shape) && end > s.loadedAt {
 		s.loadedAt = end
 		m.loadLeaves(m.head.root, o.last)
 	}
@@ -49,7 +46,7 @@ func (m *Map) loadLeavesFor(o *op) {
 
 // loadLeaves starts to load the leaf of a logical block, and the following ones.
 func (m *Map) loadLeaves(root entry, l uint64) {
-	for i := 0; i <= leavesAhead && l < m.shape.end(0, 0) && !rule.Off("LEAVES_AHEAD"); i++ {
+	for i := 0; i <= leavesAhead && l < m.shape.end(0, 0); i++ {
 		m.resolve(root, l)
 		l = m.shape.end(m.shape.levels-1, l)
 	}

@@ -1,7 +1,5 @@
 package blockmap
 
-import "clade/raid/rule"
-
 // After a violated invariant, the volume is loaded again so that its data can be copied. That map
 // changes nothing, and distrusts what is stored: it follows an entry only to a block that is
 // allocated. It cannot detect a block that was wrongly freed and has been allocated again.
@@ -11,7 +9,7 @@ func (m *Map) readOnly() bool { return len(m.cfg.Guard.Earlier) > 0 }
 // trusts reports whether a block that an entry names may be read. If not, m.loader.lack says why:
 // either the block's bitmap is missing, or the block counts as lost.
 func (m *Map) trusts(place uint64) bool {
-	if !m.readOnly() || rule.Off("STOPPED_CHECKS") {
+	if !m.readOnly() {
 		return true
 	}
 	if m.space.allocatable(place) {

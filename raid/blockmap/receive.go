@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Why a step of a copy is refused.
@@ -16,20 +15,20 @@ var (
 // incomplete reports whether hosts must not read the volume: it is part old and part new, or it
 // is a replica, which can become so at any moment.
 func (h *head) incomplete() bool {
-	return (h.copying.Unfinished() && !rule.Off("COPY_READ")) || h.link.closed()
+	return h.copying.Unfinished() || h.link.closed()
 }
 
 // writable reports whether a write is admitted: one of a copy, or without an id one of a host. A
 // copy that a host has changed would pass for the original.
 func (h *head) writable(id [16]byte, began uint32) bool {
-	return (h.receives(id, began) || rule.Off("COPY_WRITE")) && (id != [16]byte{} || !h.link.closed())
+	return h.receives(id, began) && (id != [16]byte{} || !h.link.closed())
 }
 
 // receives reports whether the volume is receiving a snapshot by a copy that began in the given
 // generation; without an id, whether it is receiving none. Only discarding a copy ends its
 // generation. The same snapshot may then be sent again, and the previous sender's data is gone.
 func (h *head) receives(id [16]byte, began uint32) bool {
-	return h.copying.ID == id && (id == [16]byte{} || began == h.gen || rule.Off("COPY_AGAIN"))
+	return h.copying.ID == id && (id == [16]byte{} || began == h.gen)
 }
 
 // Receive admits a write of the snapshot that is being received. It fails if the volume receives
@@ -72,7 +71,7 @@ func (k *Keeper) NoteCopy(token uint64, id [16]byte, began uint32, done uint64) 
 			return false
 		}
 		c := k.m.head.copying
-		if !k.m.head.receives(id, began) && !rule.Off("COPY_NOTE") {
+		if !k.m.head.receives(id, began) {
 			return j.fail(ErrGivenUp)
 		}
 		c.ID, c.Done = id, max(c.Done, done)
@@ -90,7 +89,7 @@ func (k *Keeper) EndCopy(token uint64, began uint32, s Snapshot) {
 		if k.m.head.link.closed() {
 			return j.fail(ErrReplica)
 		}
-		if !k.m.head.receives(s.ID, began) && k.withID(s.ID) == nil && !rule.Off("COPY_END") {
+		if !k.m.head.receives(s.ID, began) && k.withID(s.ID) == nil {
 			return j.fail(ErrGivenUp)
 		}
 		return k.create(j, s)
@@ -106,12 +105,8 @@ func (k *Keeper) EndClone(token uint64, id [16]byte, began uint32) {
 		if k.m.head.link.closed() {
 			return j.fail(ErrReplica)
 		}
-		if h := &k.m.head; !h.receives(id, began) && !h.copying.Cloned(id) && !rule.Off("CLONE_END") {
+		if h := &k.m.head; !h.receives(id, began) && !h.copying.Cloned(id) {
 			return j.fail(ErrGivenUp)
-		}
-		if rule.Off("CLONE_OPEN") {
-			k.setCopying(token, Copy{Base: id})
-			return true
 		}
 		// A host's write in place could commit before this change, and a resumed copy would undo
 		// it.

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Write admits a host's write. The data is copied if the write has to wait.
@@ -82,7 +81,7 @@ func (m *Map) pump() {
 
 func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.kind == Barrier {
-		return !writes || rule.Off("V12b")
+		return !writes
 	}
 	awaitsBlock := o.need != 0 && m.loader.loading[o.need-1]
 	awaitsRollback := o.of.gen == 0 && m.rolling > 0
@@ -92,7 +91,7 @@ func (m *Map) mayTry(o *op, writes bool) bool {
 	if o.inherit.waits && m.now < o.inherit.retryNs {
 		return false
 	}
-	if o.of.gen == 0 && !rule.Off("V12") {
+	if o.of.gen == 0 {
 		for l := o.first; l <= o.last; l++ {
 			if blocksReads, busy := m.busy[l]; blocksReads || (busy && o.kind == Write) {
 				return false
@@ -176,7 +175,7 @@ func (m *Map) changed(o *op, c *raid.Completion) raid.DoneKind {
 		return c.Kind
 	}
 	m.space.stuck[place] = true
-	staysInPlace := o.write.relocates && !rule.Off("RELOCATE_RETRY") // once any block is stuck
+	staysInPlace := o.write.relocates // once any block is stuck
 	if other || staysInPlace {
 		// The host resends the write, which then avoids that block (V13).
 		return raid.DoneDropped
@@ -223,7 +222,7 @@ func (m *Map) SetCacheBlocks(n int) { m.cache.limit = max(n, cacheMin) }
 // the owner.
 func (m *Map) Drop() {
 	m.refuseAll(func(*op) bool { return true })
-	if m.ops.combined.unsent && !rule.Off("COMBINE_DROP") {
+	if m.ops.combined.unsent {
 		m.forget()
 	}
 }
@@ -270,13 +269,8 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 		m.Clone.expire()
 	}
 	m.pump()
-	if !rule.Off("COMBINE_MOVE") {
-		m.sendCombined() // a move must know which blocks have been overwritten
-	}
+	m.sendCombined() // a move must know which blocks have been overwritten
 	m.Snapshots.work()
-	if rule.Off("COMBINE_MOVE") {
-		m.sendCombined()
-	}
 	m.ops.combined.unsent = false
 	m.cache.trim()
 	clear(m.loader.lost) // each block is tried again when it is needed again

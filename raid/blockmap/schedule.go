@@ -3,8 +3,6 @@ package blockmap
 import (
 	"encoding/binary"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // Schedule says how many snapshots are taken and kept automatically. The zero value takes none.
@@ -80,9 +78,7 @@ func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
 func (s Schedule) SurplusPoint(have []Snapshot) (gen uint32, ok bool) {
 	var list []Snapshot
 	for _, x := range slices.Backward(have) {
-		if !rule.Off("POINT_ARRIVAL") {
-			x.TimeMs = int64(x.ArrivedS) * 1000
-		}
+		x.TimeMs = int64(x.ArrivedS) * 1000
 		if x.Flags&Received != 0 {
 			list = append(list, x)
 		}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // The search for free blocks runs in the node's core loop, so its work must not grow with the
@@ -38,7 +37,7 @@ func (a *allocator) find(n int) (ok, full bool) {
 	switch {
 	case n == len(a.found):
 		return true, false
-	case a.free() < int64(n) && !rule.Off("V11"):
+	case a.free() < int64(n):
 		return false, true
 	case a.loader.awaits(a.search.awaited):
 		return false, false
@@ -61,7 +60,7 @@ func (a *allocator) find(n int) (ok, full bool) {
 		return a.find(n)
 	}
 	a.search.exhausted = true
-	return rule.Off("V11"), true
+	return false, true
 }
 
 // findOpen is find for blocks that will be read together. It uses only open segments, and continues
@@ -139,7 +138,7 @@ func (s *search) visitAll(pages *pageSet, start, limit int) searchResult {
 // turn when a request completes, so the search then waits for a read of the head.
 func (a *allocator) pauseSearch() bool {
 	work := a.search.scanned + a.search.passed/wordsPerPage
-	if work < a.shape.stepPages || rule.Off("SEARCH_PAUSE") {
+	if work < a.shape.stepPages {
 		return false
 	}
 	delete(a.loader.lost, a.cfg.Home) // its contents are not needed
@@ -210,8 +209,8 @@ func (a *allocator) collect(p *pageBitmap, i, end uint64, n int) uint64 {
 
 // available reports whether a free block may be allocated now.
 func (r *freeSpace) available(place uint64) bool {
-	resting := r.rest.blocks[place] != 0 && !rule.Off("V6")
-	stuck := r.stuck[place] && !rule.Off("V13")
+	resting := r.rest.blocks[place] != 0
+	stuck := r.stuck[place]
 	return !resting && !stuck
 }
 
@@ -219,12 +218,12 @@ func (r *freeSpace) available(place uint64) bool {
 // next one also tries the pages again that were unreadable.
 func (a *allocator) beginTurn() {
 	a.space.rest.turn(func(place uint64) {
-		if len(a.space.index.skipped) > 0 && !rule.Off("SKIP_RESTED") {
+		if len(a.space.index.skipped) > 0 {
 			page, _, _ := a.space.page(place)
 			a.space.reindex(page)
 		}
 	})
-	if a.search.exhausted && !rule.Off("SKIP_RETRY") {
+	if a.search.exhausted {
 		a.space.reconsider()
 	}
 	a.search.scanned, a.search.passed, a.search.exhausted = 0, 0, false
@@ -234,7 +233,7 @@ func (a *allocator) beginTurn() {
 // more pages counted, but does not wait for that.
 func (a *allocator) findForStream(n int) searchResult {
 	r := a.space
-	if n == a.reserved || rule.Off("STREAM_OPEN") {
+	if n == a.reserved {
 		return searchShort
 	}
 	result := searchShort
@@ -253,7 +252,7 @@ func (a *allocator) findForStream(n int) searchResult {
 func (a *allocator) reserveBeside(candidates []neighbourhood, n int) bool {
 	r := a.space
 	for i, near := range candidates {
-		if !r.searchable(near.page) || a.evacuating[near.segment] || rule.Off("BESIDE") {
+		if !r.searchable(near.page) || a.evacuating[near.segment] {
 			continue
 		}
 		b := a.loader.cache.get(r.bitmapOf(near.page))
@@ -279,7 +278,7 @@ func (a *allocator) reserveBeside(candidates []neighbourhood, n int) bool {
 
 // countAhead counts more pages in the background while few suitable blocks are known.
 func (a *allocator) countAhead(known int64) {
-	if known < reservePages*int64(a.shape.pageBits) && a.space.index.free < a.free() && !rule.Off("COUNT_AHEAD") {
+	if known < reservePages*int64(a.shape.pageBits) && a.space.index.free < a.free() {
 		a.counter.countAll()
 		a.loader.lack = 0
 	}

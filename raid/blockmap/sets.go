@@ -1,10 +1,6 @@
 package blockmap
 
-import (
-	"errors"
-
-	"clade/raid/rule"
-)
+import "errors"
 
 // HoldMaxNs is when a hold ends automatically. Hosts must not be paused for more than 200 ms, and a
 // timer fires a little late.
@@ -28,7 +24,6 @@ type Sets struct {
 
 	holding bool
 	sinceNs int64
-	lastOp  uint64 // the last request that was admitted before the hold
 }
 
 // CheckCut returns why the volume cannot take a member of that name now. ErrBusy is temporary.
@@ -36,7 +31,7 @@ func (s *Sets) CheckCut(name string) error {
 	k, h := s.k, &s.k.m.head
 	ready := k.m.admits && k.table != nil
 	busy := k.m.rolling > 0 || s.holding
-	if !ready || busy || (k.m.full && rule.Off("G10")) {
+	if !ready || busy {
 		return ErrBusy
 	}
 	for i := range k.table {
@@ -73,14 +68,14 @@ func (s *Sets) Cut(nowNs int64, token uint64, member Snapshot) error {
 	if s.k.create(j, member); j.err != nil {
 		return j.err
 	}
-	s.holding, s.sinceNs, s.lastOp = true, nowNs, s.k.m.ops.number
+	s.holding, s.sinceNs = true, nowNs
 	return nil
 }
 
 // Release ends the hold, and returns how long it has lasted. It returns ErrExpired if the hold has
 // ended before, because writes may have been acknowledged since (G3).
 func (s *Sets) Release(nowNs int64) (heldNs int64, err error) {
-	if !s.holding && !rule.Off("G3") {
+	if !s.holding {
 		return 0, ErrExpired
 	}
 	s.holding = false
@@ -91,10 +86,10 @@ func (s *Sets) Release(nowNs int64) (heldNs int64, err error) {
 func (s *Sets) HoldEndNs() (ns int64, ok bool) { return s.sinceNs + HoldMaxNs, s.holding }
 
 func (s *Sets) expire(nowNs int64) {
-	s.holding = s.holding && (nowNs-s.sinceNs < HoldMaxNs || rule.Off("HOLD_TIMER"))
+	s.holding = s.holding && nowNs-s.sinceNs < HoldMaxNs
 }
 
 // holds reports whether a request has to wait for the release. Trims are writes too.
 func (s *Sets) holds(o *op) bool {
-	return s.holding && o.kind == Write && (o.number > s.lastOp || !rule.Off("G2"))
+	return s.holding && o.kind == Write
 }

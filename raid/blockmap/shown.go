@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Hold sets the ids of the snapshots that are exported, or about to be. They cannot be deleted. The
@@ -15,9 +14,9 @@ func (k *Keeper) Hold(ids [][16]byte) { k.held = ids }
 // schedule and the reclaiming of space all go through it.
 func (k *Keeper) Pin(s *Snapshot) error {
 	switch {
-	case slices.Contains(k.held, s.ID) && !rule.Off("HOLD"):
+	case slices.Contains(k.held, s.ID):
 		return ErrShown
-	case k.m.head.copying.BuildsOn(s) && !rule.Off("COPY_BASE"):
+	case k.m.head.copying.BuildsOn(s):
 		return ErrBase
 	case k.m.head.link.Pins(s.ID):
 		return ErrPoint

@@ -11,7 +11,6 @@ import (
 	"unicode/utf8"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Why an operator's request is refused.
@@ -295,9 +294,7 @@ func (k *Keeper) keep(s *Snapshot) error {
 	k.table[i] = *s
 	k.tabled(i)
 	k.m.head.written = 0
-	if !rule.Off("V3") {
-		k.m.head.gen++
-	}
+	k.m.head.gen++
 	return nil
 }
 
@@ -314,12 +311,12 @@ func (k *Keeper) settle(r Result, then func()) {
 		}
 		if *failed {
 			k.result(Result{Token: r.Token, Err: ErrBusy})
-		} else if r.Token == 0 || rule.Off("V5") {
+		} else if r.Token == 0 {
 			k.result(r)
 		}
 	}
 	k.m.commit(o)
-	if r.Token != 0 && !rule.Off("V5") {
+	if r.Token != 0 {
 		k.fence(r, failed)
 	}
 }
@@ -379,7 +376,7 @@ func (k *Keeper) Have() (r Result, ok bool) {
 	}
 	h := &k.m.head
 	r = Result{Keep: h.keep, TakenMs: h.takenMs, Copying: h.copying, Gen: h.gen, Written: h.written,
-		Empty: h.root == 0 && k.m.cfg.Thin() && (h.clone.blocks == 0 || rule.Off("INHERIT_EMPTY"))}
+		Empty: h.root == 0 && k.m.cfg.Thin() && h.clone.blocks == 0}
 	r.Link = h.link
 	after := map[uint32]uint64{h.parent: h.written}
 	for i := range k.table {
@@ -433,7 +430,7 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 		if k.m.ops.hosts > 0 {
 			return j.fail(ErrOpen)
 		}
-		if k.m.head.copying.Unfinished() && !rule.Off("COPY_TORN") {
+		if k.m.head.copying.Unfinished() {
 			last := cmp.Or(k.base(), s)
 			return j.fail(k.discard(Result{Token: token, Snapshots: []Snapshot{*last}}, s))
 		}

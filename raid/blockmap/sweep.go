@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Sweep moves blocks in the background. A pass visits all mapped addresses in ascending order, in
@@ -59,9 +58,6 @@ type sweepHead struct {
 
 // encode writes the region. Every change of the map does that, and reflection is slow.
 func (h *sweepHead) encode(b []byte) {
-	if rule.Off("SWEEP_CURSOR") {
-		return
-	}
 	b = b[:0]
 	for _, n := range [...]uint64{h.VacateAt, h.OrderAt, h.EvacuateAt, uint64(h.Credit), uint64(h.Changed)} {
 		b = binary.LittleEndian.AppendUint64(b, n)
@@ -129,7 +125,7 @@ func (s *Sweep) step(token uint64, run func() error) {
 		switch {
 		case m.space.stuck[m.cfg.Home]:
 			err = ErrUnwritable
-		case len(m.head.move.blocks) == 0 || rule.Off("MOVE_ONE"):
+		case len(m.head.move.blocks) == 0:
 			err = run()
 		default:
 			if err = s.resume(); err == nil {
@@ -161,12 +157,8 @@ func (s *Sweep) commit(r Result) {
 // forget discards what may depend on a dropped change. The reads of a pending move never end then.
 func (s *Sweep) forget() {
 	s.borrows = false
-	if !rule.Off("MOVE_FORGET") {
-		s.pending = nil
-	}
-	if !rule.Off("VACATE_RECOUNT") {
-		s.m.space.vacate.emptyPages = 0
-	}
+	s.pending = nil
+	s.m.space.vacate.emptyPages = 0
 }
 
 // scan is one attempt to find the next move of a pass.

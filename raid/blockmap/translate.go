@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // item is one block of a write.
@@ -136,10 +135,10 @@ func (m *Map) look(o *op) bool {
 		x.from, x.to = from, min(raid.BlockBytes, from+len(data))
 		x.data, data, from = data[:x.to-from], data[x.to-from:], 0
 		x.mine = x.has && p[m.shape.levels].gen() >= m.since(l+1)
-		if x.mine && x.baseLeaf != nil && !rule.Off("BASE_IN_PLACE") {
+		if x.mine && x.baseLeaf != nil {
 			x.mine, x.leaves = false, !m.space.stuck[x.baseLeaf.place]
 		}
-		if x.mine && m.space.leaves(x.place) && !rule.Off("V15") {
+		if x.mine && m.space.leaves(x.place) {
 			x.mine, x.leaves = false, true
 		}
 		if x.zeros, ok = m.unmaps(o, &x); !ok {
@@ -177,7 +176,7 @@ func (m *Map) nothing(o *op) bool {
 	m.change.said = m.change.said[:0]
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if !x.zeros || x.has || (x.inherited && !rule.Off("INHERIT_ZEROS")) {
+		if !x.zeros || x.has || x.inherited {
 			return false
 		}
 		m.saidBy(m.says(&x.path))
@@ -227,7 +226,7 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 		}
 		if x.mine || x.leaves {
 			// The block will become free.
-			if _, waits := m.alloc.loadBitmapOf(o, x.place); waits && !rule.Off("V11") {
+			if _, waits := m.alloc.loadBitmapOf(o, x.place); waits {
 				return 0, 0, false
 			}
 		}
@@ -235,8 +234,8 @@ func (m *Map) needs(o *op) (data, maps int, ok bool) {
 			continue
 		}
 		data++
-		hasOld := x.has || (x.inherited && !rule.Off("INHERIT_PART"))
-		if len(x.data) < raid.BlockBytes && hasOld && !rule.Off("V10") && !o.readOld(m, x) {
+		hasOld := x.has || x.inherited
+		if len(x.data) < raid.BlockBytes && hasOld && !o.readOld(m, x) {
 			return 0, 0, false
 		}
 	}
@@ -249,7 +248,7 @@ var zeroBlock [raid.BlockBytes]byte
 func (m *Map) fill(o *op) {
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if x.mine || x.zeros || len(x.data) == raid.BlockBytes || rule.Off("V10") {
+		if x.mine || x.zeros || len(x.data) == raid.BlockBytes {
 			continue
 		}
 		old := o.old[x.old]
@@ -298,7 +297,7 @@ func (m *Map) read(o *op) bool {
 		n := min(raid.BlockBytes-from, left)
 		if s.has {
 			c.add(s.place*raid.BlockBytes+uint64(from), n)
-		} else if !s.inherited || (m.cfg.Origin.Strict && o.of.gen == 0 && !rule.Off("INHERIT_STRICT")) {
+		} else if !s.inherited || (m.cfg.Origin.Strict && o.of.gen == 0) {
 			m.saidBy(m.says(&p))
 		}
 		o.read.add(s.has, n)
@@ -309,7 +308,7 @@ func (m *Map) read(o *op) bool {
 	}
 	if len(o.read.parts) == 1 {
 		o.read.parts = o.read.parts[:0]
-	} else if len(c.pieces) == 0 && (len(m.change.said) == 0 || rule.Off("V7")) {
+	} else if len(c.pieces) == 0 && len(m.change.said) == 0 {
 		m.answer(o, raid.DoneRead, o.gather(nil))
 		return true
 	}

@@ -1,10 +1,6 @@
 package blockmap
 
-import (
-	"sort"
-
-	"clade/raid/rule"
-)
+import "sort"
 
 // A pool releases its last parts once they are empty. So the map is first confined to the other
 // parts, and then a sweep moves the remaining blocks. No block enters the last parts meanwhile, and
@@ -87,7 +83,7 @@ func (a *allocator) vacated() (empty, ok bool) {
 			a.loader.load(place+1-n, n, func(uint64, []byte) {}, nil)
 			return false, false
 		}
-		if uint64(r.pages[page]) != to-clamp(p.start, from, to) && !rule.Off("V17") {
+		if uint64(r.pages[page]) != to-clamp(p.start, from, to) {
 			return false, true
 		}
 		r.vacate.emptyPages++

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A block that holds only zeros is unmapped, in whatever pieces the zeros arrive: a standard AoE
@@ -59,9 +58,9 @@ func (m *Map) unmaps(o *op, x *item) (yes, ok bool) {
 		return false, true
 	case !x.has && !x.inherited:
 		return true, true
-	case hint.sectors != 0 && !rule.Off("ZEROS_HINT"):
+	case hint.sectors != 0:
 		return false, true
-	case x.mine && m.loader.doesWithout(o, x.place) && !rule.Off("ZEROS_LOST"): // the host may be restoring the block
+	case x.mine && m.loader.doesWithout(o, x.place): // the host may be restoring the block
 		return false, true
 	case !o.readOld(m, x):
 		return false, false

@@ -11,7 +11,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 const (
@@ -150,7 +149,7 @@ func (j *Judge) late(w *Writes, peers raid.DiskSpeed) bool {
 	// Peers may stall too. But their long writes do not excuse a disk that only gets probes.
 	unusual := w.meanNs() > SlackFactor*peers.WriteNs || (j.Probation && peers.ServiceNs < serviceMaxNs)
 	outlier := w.serviceNs() > factor*peers.ServiceNs && unusual
-	throttled := w.Ns <= w.throttledNs() && !rule.Off("DISK_AT_CAP")
+	throttled := w.Ns <= w.throttledNs()
 	return compared && noticeable && outlier && !throttled
 }
 
@@ -170,7 +169,7 @@ func (j *Judge) decide(s *Sample, peers raid.DiskSpeed, elapsedNs int64) {
 		limitNs *= HardDiskFactor
 	}
 	stuck := j.late(&s.InFlight, peers)
-	backlogged := (j.late(&s.Backlog[0], peers) || j.late(&s.Backlog[1], peers)) && !rule.Off("DISK_BACKLOG")
+	backlogged := j.late(&s.Backlog[0], peers) || j.late(&s.Backlog[1], peers)
 	if stuck || backlogged || j.late(&j.last, peers) {
 		j.lateNs = min(j.lateNs+elapsedNs, 2*limitNs)
 	} else {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // form turns queued writes into batches, as many as may be in flight. Queued writes are sent
@@ -259,7 +258,7 @@ func (f *forming) needsLost(v *raid.Volume, x *row, writes ...*request) bool {
 // discard them.
 func (f *forming) firstConflict(v *raid.Volume, x *row, writes []*request) *request {
 	needsLostAlone := func(r *request) bool { return f.needsLost(v, x, r) }
-	if slices.ContainsFunc(writes, needsLostAlone) || rule.Off("LOST_CONFLICT") {
+	if slices.ContainsFunc(writes, needsLostAlone) {
 		return nil
 	}
 	for i, r := range writes {
@@ -325,12 +324,11 @@ func (f *forming) partsOf(b *batch, disks []*disk) raid.DiskSet {
 	for i := range b.rows {
 		br := &b.rows[i]
 		for role, block := range br.fresh {
-			if block == nil || (rule.Off("C24b") && role >= f.shards.geo.Layout.K &&
-				slices.Equal(block, br.row.latest(role))) {
+			if block == nil {
 				continue
 			}
 			f.shards.disk(br.row.key, role).getsBlock(br.row.key, b.seq)
-			if t := f.shards.destination(br.row.key, role); t != nil && !rule.Off("T1") {
+			if t := f.shards.destination(br.row.key, role); t != nil {
 				// Every batch goes to the destination shards, too (T1).
 				t.x.getsBlock(br.row.key, b.seq)
 			}
@@ -382,9 +380,6 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 	}
 	f.locate(b)
 	for _, x := range b.disks {
-		if rule.Off("C24a") {
-			bid = f.newBID()
-		}
 		p := f.prepare(x.part.blocks)
 		p.rec = raid.Record{Epoch: epoch, Seq: b.seq, BID: bid, Commit: f.commit, Parts: b.parts, Reqs: b.headers,
 			Blocks: p.rec.Blocks}
@@ -404,7 +399,7 @@ func (f *forming) address(b *batch, disks []*disk, epoch raid.Epoch) {
 			if x := f.shards.disk(br.row.key, role); x.part.prepare != nil {
 				x.part.prepare.rec.Blocks = append(x.part.prepare.rec.Blocks, at)
 			}
-			if t := f.shards.destination(br.row.key, role); t != nil && t.x.part.prepare != nil && !rule.Off("T1") {
+			if t := f.shards.destination(br.row.key, role); t != nil && t.x.part.prepare != nil {
 				at.Gen = t.gen
 				t.x.part.prepare.rec.Blocks = append(t.x.part.prepare.rec.Blocks, at)
 			}

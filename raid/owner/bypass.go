@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Streams and transfers bypass the cache, and so do other long reads once it is nearly full. Their
@@ -102,9 +101,6 @@ func (t *runs) add(nowNs int64, s raid.Span, gapMax uint32) {
 	if r == nil || r.sent || r.limit() > s.Key.Block || (gapMax == 0 && s.Key.Block%runBlocksMax == 0) {
 		r = t.begin(nowNs, s.Key, s.Role)
 	}
-	for gap := r.limit(); rule.Off("BYPASS_GAP") && gap < s.Key.Block; gap++ {
-		r.hold(gap)
-	}
 	t.extend(r, s.Key.Block, s.Key.Block+1)
 	r.hold(s.Key.Block)
 	r.unread += raid.BlockBytes
@@ -168,7 +164,7 @@ func (t *runs) endAll() {
 
 // overwritten ends the runs that a new write changes.
 func (t *runs) overwritten(spans []raid.Span) {
-	if len(t.byRegion) == 0 || rule.Off("BYPASS_WRITE") {
+	if len(t.byRegion) == 0 {
 		return
 	}
 	for _, s := range spans {
@@ -193,7 +189,7 @@ func (t *runs) answered(r *run, reply *raid.DiskReply, commit raid.Seq) {
 	for i, b := range reply.Blocks {
 		bad = bad || (len(b) != raid.BlockBytes && r.wants(uint32(i)))
 	}
-	if (bad || reply.R > commit) && !rule.Off("BYPASS_BAD") {
+	if bad || reply.R > commit {
 		t.end(r)
 	}
 	if !r.ended {
@@ -243,8 +239,8 @@ func (c *cache) isStream(bytes uint64) bool {
 // mayBypass reports whether new runs may begin. once says that the data is unlikely to be read
 // again. The cache keeps all other data while it has free space.
 func (l *reader) mayBypass(spans []raid.Span, once bool) bool {
-	unwanted := l.cache.nearlyFull() || (once && !rule.Off("BYPASS_STREAM"))
-	return l.runs.allowed && len(spans) >= l.runs.blocksMin && unwanted && !rule.Off("BYPASS")
+	unwanted := l.cache.nearlyFull() || once
+	return l.runs.allowed && len(spans) >= l.runs.blocksMin && unwanted
 }
 
 // bypassNewReads begins runs for the long reads that were admitted since the last turn. AoE splits
@@ -262,7 +258,7 @@ func (l *reader) bypassNewReads(reads []*request) {
 			if last.read.scattered {
 				sortByRow(spans)
 			}
-			l.bypass(spans, last.read.scattered && !rule.Off("BYPASS_SCATTERED"))
+			l.bypass(spans, last.read.scattered)
 		}
 		l.runs.judged, reads = last.order, reads[n:]
 	}
@@ -270,7 +266,7 @@ func (l *reader) bypassNewReads(reads []*request) {
 
 // piecesOfFirst returns how many reads count as one with the first.
 func (t *runs) piecesOfFirst(reads []*request) int {
-	short := func(r *request) bool { return len(r.spans) < t.blocksMin && !rule.Off("BYPASS_PIECES") }
+	short := func(r *request) bool { return len(r.spans) < t.blocksMin }
 	n := 1
 	for n < len(reads) && reads[n].read.continues && short(reads[n-1]) && short(reads[n]) {
 		n++
@@ -320,7 +316,7 @@ func (l *reader) bypass(spans []raid.Span, scattered bool) bool {
 		}
 		x := l.cache.rows[s.Key]
 		switch {
-		case x != nil && (len(x.queued) > 0 || x.pendSeq > l.commit) && !rule.Off("BYPASS_PENDING"):
+		case x != nil && (len(x.queued) > 0 || x.pendSeq > l.commit):
 			return false
 		case x != nil && (x.comm[s.Role] != nil || x.fetch != nil):
 			popular++
@@ -354,11 +350,11 @@ func (l *reader) missingRoles(key raid.RowKey) (missing raid.Roles, ok bool) {
 		if x.drive.hard {
 			return 0, false
 		}
-		if !l.answers(x) && !rule.Off("BYPASS_STALE") {
+		if !l.answers(x) {
 			missing = missing.With(role)
 		}
 	}
-	return missing, bits.OnesCount64(uint64(missing)) <= layout.M && (missing == 0 || !rule.Off("BYPASS_DEGRADED"))
+	return missing, bits.OnesCount64(uint64(missing)) <= layout.M
 }
 
 // sendRuns sends the Reads of this turn's new runs, all as of one seq.
@@ -402,7 +398,7 @@ func (r *recentBlocks) add(s raid.Span) {
 
 func (r *recentBlocks) has(s raid.Span) bool {
 	b := sampledBlock{s.Key, s.Role}
-	return s.Key.Block%sampledBlocks == 0 && (r.newer[b] || r.older[b]) && !rule.Off("BYPASS_AGAIN")
+	return s.Key.Block%sampledBlocks == 0 && (r.newer[b] || r.older[b])
 }
 
 // limit forgets what a cache of the given size would not have kept.

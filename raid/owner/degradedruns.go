@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A run whose disk is missing is a target: it is decoded from k other runs, its sources. A stream
@@ -47,10 +46,10 @@ func (l *reader) planDecoding() {
 func (l *reader) sourceAnswered(source *run, changed raid.Seq, lend func(bytes int) *raid.Loan) {
 	for _, target := range slices.Clone(source.targets) {
 		switch {
-		case changed > target.asOf && !rule.Off("BYPASS_MIX"):
+		case changed > target.asOf:
 			l.runs.end(target)
 		case slices.ContainsFunc(target.sources, func(r *run) bool { return r.blocks == nil }):
-		case target.lacksSourceBlock() && !rule.Off("BYPASS_BAD_SOURCE"):
+		case target.lacksSourceBlock():
 			l.runs.end(target)
 		default:
 			l.decode(target, lend)

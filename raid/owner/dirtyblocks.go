@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // missed lists the blocks of a disk's shards that batches have changed since it was dropped. A
@@ -30,9 +29,6 @@ func (x *disk) trackMissed(commit raid.Seq, inflight []*batch, at *shardMap) {
 		return
 	}
 	x.away.missed = &missed{from: commit + 1}
-	if rule.Off("MISSED_INFLIGHT") {
-		return
-	}
 	for _, b := range inflight {
 		for i := range b.rows {
 			br := &b.rows[i]
@@ -57,9 +53,6 @@ func (x *disk) trackLeftOut(v *raid.Volume, c *choice, kept []*raid.RecordID,
 		return
 	}
 	x.away.missed = &missed{from: s + 1}
-	if rule.Off("MISSED_INFLIGHT") {
-		return
-	}
 	outside := func(p raid.Piece) bool { return p.Offset >= v.Size || uint64(p.Bytes) > v.Size-p.Offset }
 	told := map[raid.Seq]bool{}
 	for _, id := range kept {

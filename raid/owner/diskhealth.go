@@ -6,7 +6,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // dropReason says why a disk of W has to leave.
@@ -121,9 +120,6 @@ func (o *Owner) dropDisk(x *disk, why dropReason, text string) {
 			x.away.drop, x.away.dropText = why, text
 			o.readsLost(x)
 		}
-		if rule.Off("ACK_EARLY") {
-			x.inW = false
-		}
 	case x.inJ || o.joins.of(x) != nil:
 		o.leave(x, text) // no commit waits for it, so Raft need not be asked
 	}
@@ -216,9 +212,6 @@ func (o *Owner) proposeDrop() {
 			continue
 		}
 		s := o.commit
-		if rule.Off("S_ACKED") {
-			s = x.chain.acked
-		}
 		kind := raid.CmdStale
 		if x.away.drop == dropDamaged {
 			kind = raid.CmdDamaged
@@ -318,10 +311,8 @@ func (o *Owner) leave(x *disk, why string) {
 	x.away.backOff(o.now, o.cfg.RejoinBaseNs, limit)
 	x.reset()
 	x.away.drop, x.away.dropText, x.list.named = dropNone, "", false
-	if !rule.Off("WIPED_EARLY") {
-		// Its Start must carry the list without it: Fills could become durable before a later list.
-		o.lists.change(o.disks.named())
-	}
+	// Its Start must carry the list without it: Fills could become durable before a later list.
+	o.lists.change(o.disks.named())
 	o.endJoin(x)
 	o.queue.dirty = true
 	o.readsLost(x)

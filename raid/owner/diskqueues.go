@@ -6,7 +6,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/health"
-	"clade/raid/rule"
 )
 
 // A request that is late may be lost, or may be waiting in the queue of a busy disk or link. In the
@@ -77,7 +76,7 @@ func (q *diskQueue) answered(sentNs, nowNs int64) {
 // movedNs returns when the disk last answered a request that was ahead of one sent at sentNs, or
 // sentNs if that is later. Only finitely many were ahead, so no request waits forever.
 func (q *diskQueue) movedNs(sentNs int64) int64 {
-	if q == nil || rule.Off("QUEUE_MOVES") {
+	if q == nil {
 		return sentNs
 	}
 	if i := q.after(sentNs); i > 0 {
@@ -110,7 +109,7 @@ func (q *diskQueue) acknowledged(sentNs int64, t *clock) {
 // recentWriteNs returns how long the disk has recently taken for a write. On a saturated disk that
 // varies widely, with the size of the group that a record happens to wait for.
 func (q *diskQueue) recentWriteNs(nowNs int64) int64 {
-	if q == nil || rule.Off("WRITE_PEAK") {
+	if q == nil {
 		return 0
 	}
 	return q.writes.At(nowNs)
@@ -136,7 +135,7 @@ func (d *drive) noteRead(out *readOut, r *raid.DiskReply, nowNs int64) {
 	if r.Err == "" {
 		d.queue.answered(sentNs, nowNs)
 	}
-	if r.Seq == raid.ReadFromDevice || rule.Off("READ_FROM_MEMORY") {
+	if r.Seq == raid.ReadFromDevice {
 		d.queue.deviceAnswered(sentNs, nowNs)
 		d.newestRead = max(d.newestRead, r.ID)
 	}
@@ -146,7 +145,7 @@ func (d *drive) noteRead(out *readOut, r *raid.DiskReply, nowNs int64) {
 // so later Reads of other volumes count too. A busy disk answers in bursts, between its writes.
 func (o *Owner) advances(out *readOut) bool {
 	d := &out.x.drive
-	if out.overtakenNs == 0 && out.id < d.newestRead && !rule.Off("READ_OVERTAKEN") {
+	if out.overtakenNs == 0 && out.id < d.newestRead {
 		out.overtakenNs = o.now
 	}
 	silenceNs := min(max(slackFactor*d.queue.gaps.At(o.now), o.cfg.ReadTimeoutNs), o.cfg.AckTimeoutNs)
@@ -154,13 +153,13 @@ func (o *Owner) advances(out *readOut) bool {
 		return false
 	}
 	movedNs := d.queue.movedNs(out.sentNs)
-	return o.now-max(movedNs, d.queue.deviceNs) < silenceNs && o.now-movedNs < slackMaxNs && !rule.Off("READ_WAITS")
+	return o.now-max(movedNs, d.queue.deviceNs) < silenceNs && o.now-movedNs < slackMaxNs
 }
 
 // othersHaveCapacity reports whether the other disks can take over the new reads of x.
 func (o *Owner) othersHaveCapacity(x *disk) bool {
 	occupied := func(y *disk) bool {
-		return y != x && (!o.reads.answers(y) || (y.drive.queue.busy(o.now) && !rule.Off("READ_OTHERS_BUSY")))
+		return y != x && (!o.reads.answers(y) || y.drive.queue.busy(o.now))
 	}
 	return o.v.Layout.M > 0 && !slices.ContainsFunc(o.disks, occupied)
 }
@@ -172,8 +171,7 @@ func (o *Owner) delaysRead(out *readOut) bool {
 	asSlow := func(y *disk) bool { // equal disks' queues may differ by a factor of two
 		return y != out.x && y.drive.queue.delayed(excessNs/2, out.sentNs)
 	}
-	return excessNs > 0 && !slices.ContainsFunc(o.disks, asSlow) && o.reads.otherSources(out) &&
-		!rule.Off("SLOW_READS")
+	return excessNs > 0 && !slices.ContainsFunc(o.disks, asSlow) && o.reads.otherSources(out)
 }
 
 // advances reports whether the disk's oldest unanswered write waits in a queue that moves.

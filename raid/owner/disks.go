@@ -6,7 +6,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // disk is an owner's record of one disk of its volume: the stream to it, and its place in W and J.
@@ -229,7 +228,7 @@ func (c *chain) committed(commit raid.Seq) *raid.ReqCommit {
 // done reports whether the disk has copied its part of batch n and no previous stream refers to it,
 // so that its memory can be reused.
 func (c *chain) done(n raid.Seq) bool {
-	return (c.acked >= n && n > c.oldStreamUpTo) || rule.Off("REUSE_EARLY")
+	return c.acked >= n && n > c.oldStreamUpTo
 }
 
 // acknowledge notes that the disk has all records up to n. Their memory can be reused.
@@ -264,7 +263,7 @@ func (o *Owner) ask(x *disk, id uint64, r raid.DiskRequest) {
 // openStream begins a new stream. Start is its first message, and nothing else is sent before
 // Started (A.4 ACTIVE).
 func (o *Owner) openStream(x *disk) {
-	if stale := o.v.Member(x.id).Stale; stale > 0 && o.cannotResync(x) && !rule.Off("REWIND_UNTOUCHED") {
+	if stale := o.v.Member(x.id).Stale; stale > 0 && o.cannotResync(x) {
 		x.stop(o.now) // a Start would rule the disk out for a rewind, and achieve nothing
 		return
 	}
@@ -342,7 +341,7 @@ func (o *Owner) nackReply(x *disk, r *raid.DiskReply) {
 func (o *Owner) tellCommit() {
 	for _, x := range o.disks {
 		if x.chain.commitSent < o.commit && x.takesPart() &&
-			(o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) && !rule.Off("L4") {
+			(o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) {
 			o.send(x, x.chain.committed(o.commit))
 		}
 	}

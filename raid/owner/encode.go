@@ -4,7 +4,6 @@ import (
 	"math/bits"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // encoder computes the blocks that a batch changes: the data that it overwrites, and the parities
@@ -105,9 +104,6 @@ func (e *encoder) encode(br *batchRow, holes bool) {
 	if holes && br.losesParity(k) {
 		for role := k; role < k+m; role++ {
 			br.fresh[role] = noParity
-			if rule.Off("FORCE_BARE") {
-				br.fresh[role] = nil
-			}
 		}
 		return
 	}
@@ -154,7 +150,7 @@ func isNoParity(block []byte) bool { return block != nil && &block[0] == &noPari
 // parities, no other disk would hold the new data, and a resync would mark it as lost.
 func (e *encoder) staleTargets(x *row) (stale raid.DiskSet) {
 	for role, c := range x.cover {
-		if d := e.shards.disk(x.key, role); c != 0 && !d.inSync && !rule.Off("FORCE_TARGET") {
+		if d := e.shards.disk(x.key, role); c != 0 && !d.inSync {
 			stale = stale.With(d.id)
 		}
 	}
@@ -164,7 +160,7 @@ func (e *encoder) staleTargets(x *row) (stale raid.DiskSet) {
 // unstored reports whether a committed row without parities has new data for a disk that was
 // dropped in the meantime. Such a write must not be acknowledged.
 func (e *encoder) unstored(br *batchRow) bool {
-	if !isNoParity(br.fresh[len(br.fresh)-1]) || rule.Off("FORCE_DROPPED") {
+	if !isNoParity(br.fresh[len(br.fresh)-1]) {
 		return false
 	}
 	for role, block := range br.fresh[:e.code.K] {

@@ -6,7 +6,6 @@ import (
 	"sort"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // fencing holds the reports of the disks that a new owner has fenced, and decides from them how its
@@ -118,7 +117,7 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	releaseWhy string) {
 	f.markRestored(v)
 	if len(v.RewindTo) > 0 {
-		if current, _ := reconcile(v, f.reports); current == nil || v.Forked() || rule.Off("REWIND_RETURN") {
+		if current, _ := reconcile(v, f.reports); current == nil || v.Forked() {
 			return f.decideRewind(v, nowNs-f.startNs, waitNs)
 		}
 	}
@@ -187,7 +186,7 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		return nil, "the destination disk of a migration has lost data"
 	}
 	f.choice, f.behind = best, nil
-	return best.command(v), ""
+	return best.command(), ""
 }
 
 // awaitsCurrentDisks reports whether disks went back in time, and no other node could reach more of
@@ -199,18 +198,8 @@ func (f *fencing) awaitsCurrentDisks(v *raid.Volume, dead func(raid.DiskID) bool
 }
 
 // command returns the Activate.
-func (c *choice) command(v *raid.Volume) *raid.VolumeCommand {
-	f, s, z := c.f, c.c0, c.liars
-	if rule.Off("KEEP_UNREACHED") {
-		f = v.InSync()
-	}
-	if rule.Off("S_END") {
-		s = c.end
-	}
-	if rule.Off("C32") {
-		z = nil
-	}
-	return &raid.VolumeCommand{Kind: raid.CmdActivate, F: f, Z: z, C0: s, End: c.end, Begun: c.begun}
+func (c *choice) command() *raid.VolumeCommand {
+	return &raid.VolumeCommand{Kind: raid.CmdActivate, F: c.f, Z: c.liars, C0: c.c0, End: c.end, Begun: c.begun}
 }
 
 // chainEnds returns for each disk that has reported the lowest endseq that it must have when it is
@@ -265,11 +254,11 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		}
 	}
 	c.short = !v.EveryExtentKeeps(insync.Minus(goneOf(v, in)))
-	c.mayBeOld = v.OldData && v.Short() && !rule.Off("FORCE_OLD_AGAIN")
-	if c.short && !rule.Off("FORCE_SEQ") {
+	c.mayBeOld = v.OldData && v.Short()
+	if c.short {
 		c.c0 = max(c.c0, knownCommitted(v, reports))
 	}
-	if !c.forced && !rule.Off("C15a") {
+	if !c.forced {
 		c.liars = liars(v, in, c.c0)
 	}
 	f1, f2 := raid.DiskSet{}, raid.DiskSet{}
@@ -286,7 +275,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 		return nil, TooFewIntact + " without " + insync.Minus(f1).Text()
 	}
 	c.f, c.end = f1, endOf(v, in, f1, c.c0, c.short)
-	if len(f2) < len(f1) && v.SufficesOf(insync, f2) && !rule.Off("C15b") {
+	if len(f2) < len(f1) && v.SufficesOf(insync, f2) {
 		// A disk whose host rebooted may have lost a cache: leave it out rather than cut what
 		// others kept (B: C15b).
 		if end := endOf(v, in, f2, c.c0, c.short); end > c.end {
@@ -299,7 +288,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	if v.Unsure {
 		c.begun = begun(reports, c.f)
 		c.liars = c.liars.Union(unplaced(v, reports, insync))
-		if (v.Forced || v.FoundedSince(c.begun)) && !rule.Off("ACCEPTED") {
+		if v.Forced || v.FoundedSince(c.begun) {
 			c.liars = v.Disks().Minus(c.f) // they may have continued alone
 		}
 	}
@@ -447,7 +436,7 @@ func endOf(v *raid.Volume, in []diskReport, f raid.DiskSet, c0 raid.Seq, short b
 	end := c0
 	for n := c0 + 1; ; n++ {
 		id, ok := newestAt(v, in, f, n)
-		if !ok && short && !rule.Off("FORCE_GAP") {
+		if !ok && short {
 			n = nextRecord(in, f, n)
 			if n != 0 {
 				id, ok = newestAt(v, in, f, n)
@@ -509,9 +498,6 @@ func reportsCounted(v *raid.Volume, r diskReport, id raid.RecordID) bool {
 // counts reports whether a record may be part of the history. Those that a later Activate declared
 // void are ignored, even if the disk has yet to get that Activate's Start (B: C10).
 func counts(v *raid.Volume, rep *raid.Report, id raid.RecordID) bool {
-	if rule.Off("RECON_NOHIST") {
-		return true
-	}
 	if id.Epoch < rep.Start {
 		return true
 	}

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // reader fetches old blocks into the cache, and knows all Reads in flight: those of its fetches,
@@ -73,7 +72,7 @@ func (l *reader) fetch(x *row, want raid.Roles) {
 func (l *reader) fetchForRead(x *row, role int) {
 	f, want := x.fetch, raid.Roles(0).With(role)
 	direct := f != nil && f.unsent && f.waiting > 0 && !f.decode && !f.partly && f.asOf == l.commit
-	if !direct || !l.usable(f, role) || l.away.bad(x.key, want, l.now) != 0 || rule.Off("FETCH_TOGETHER") {
+	if !direct || !l.usable(f, role) || l.away.bad(x.key, want, l.now) != 0 {
 		l.fetch(x, want)
 		return
 	}
@@ -165,7 +164,7 @@ func (l *reader) plan(f *fetch) {
 // exhausted reports whether every in-sync disk of the row has replied: only then is the row
 // unreadable.
 func (l *reader) exhausted(f *fetch) bool {
-	if l.short && !rule.Off("FORCE_UNC") {
+	if l.short {
 		return false
 	}
 	for role := range l.shards.geo.Layout.Width() {
@@ -209,7 +208,7 @@ func (l *reader) fetched(f *fetch) {
 		l.plan(f)
 		return
 	}
-	mixed := f.decode && (f.tooNew || x.commSeq > f.asOf) && !rule.Off("READ_MIX")
+	mixed := f.decode && (f.tooNew || x.commSeq > f.asOf)
 	parityOutdated := x.parityLostAt > f.asOf && x.parityLostAt <= l.commit
 	if mixed || parityOutdated {
 		l.again(f)

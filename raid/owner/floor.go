@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // finalFloorWaitNs bounds how long switching a volume off waits for its disks to store a list.
@@ -37,7 +36,7 @@ func (o *Owner) RevealedFloor() raid.Floor {
 // then outlasts the report that gave it.
 func (f *fencing) revealFloor(v *raid.Volume) {
 	aboveFloor := func(r diskReport) bool { return f.behind.Has(r.disk) && !r.restored }
-	if !f.reveals || v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) || rule.Off("FLOOR_REVEALED") {
+	if !f.reveals || v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) {
 		return
 	}
 	insync := v.InSync()
@@ -65,7 +64,7 @@ func (o *Owner) RecordFinalFloor(wallMs int64) { o.release.finalFloorMs = max(wa
 
 // raiseFloor makes the current list the floor if all of W has stored that list.
 func (r *inSyncLists) raiseFloor(l disks) {
-	if r.current.Steps() > r.floor.Steps && (r.storedByAll(l, r.current.No) || rule.Off("FLOOR_STORED")) {
+	if r.current.Steps() > r.floor.Steps && r.storedByAll(l, r.current.No) {
 		r.floor = raid.Floor{Epoch: r.current.Epoch, Steps: r.current.Steps(), Seq: r.steppedAt}
 	}
 }
@@ -73,7 +72,7 @@ func (r *inSyncLists) raiseFloor(l disks) {
 // awaitsFinalFloor reports whether a Release has to wait for the next step of the in-sync list.
 func (o *Owner) awaitsFinalFloor() bool {
 	return o.release.finalFloorMs != 0 && o.Floor().Seq < o.commit && o.suspendedNs == 0 &&
-		o.now-o.release.sinceNs < finalFloorWaitNs && !rule.Off("FLOOR_FINAL")
+		o.now-o.release.sinceNs < finalFloorWaitNs
 }
 
 // finalFloor returns the floor for a Release, or the zero value.
@@ -101,7 +100,7 @@ func endsTooEarly(v *raid.Volume, reports []diskReport, end raid.Seq) bool {
 		return r.gone || r.rep.Start != v.LastActive || awaitsWipe(r.disk, r.rep) ||
 			r.rep.InSyncList.Forgotten(r.disk, v.Member(r.disk).Since)
 	}
-	return end < knownCommitted(v, slices.DeleteFunc(slices.Clone(reports), otherEpoch)) && !rule.Off("KNOWN_END")
+	return end < knownCommitted(v, slices.DeleteFunc(slices.Clone(reports), otherEpoch))
 }
 
 // Behind returns the in-sync disks that keep the volume from being served because they have lost

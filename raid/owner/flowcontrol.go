@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // credit limits the records above a disk's durable commit point, which the disk cannot apply yet
@@ -67,7 +66,7 @@ func (c *credit) accept(offer, quota uint64) bool {
 // volumes, or nil. It waits until the outstanding records fit into the new quota (A10). Its commit
 // point is 0, because the disk may not be in the wait set.
 func (c *credit) confirm() *raid.ReqCommit {
-	if !c.unconfirmed || (c.used > c.quota && !rule.Off("A10_OUTSTANDING")) {
+	if !c.unconfirmed || c.used > c.quota {
 		return nil
 	}
 	c.unconfirmed = false

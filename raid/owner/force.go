@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // goneOf returns the disks that an operator has declared lost, except those that have returned
@@ -24,7 +23,7 @@ func goneOf(v *raid.Volume, in []diskReport) raid.DiskSet {
 // its disk has missed it, and the disks' reports do not identify such writes.
 func keptWritesAreStored(v *raid.Volume) bool {
 	holes := v.Holes || v.LostRows > 0
-	return !v.Short() && (!holes || rule.Off("FORCE_FORWARD"))
+	return !v.Short() && !holes
 }
 
 // forcedResync is an owner's state for a volume that was forced.
@@ -39,7 +38,7 @@ type forcedResync struct {
 // why says why a short volume takes no writes: blocks with fewer than k shards could not be
 // rebuilt.
 func (r *forcedResync) why() string {
-	if !r.short || rule.Off("FORCE_EARLY") {
+	if !r.short {
 		return ""
 	}
 	return "disks are permanently lost; the volume accepts writes again when enough other disks are resynced"
@@ -54,14 +53,13 @@ const openWaitNs = 10 * second
 // missed more must be aborted for x, that disk is returned.
 func (r *forcedResync) mayResync(x *disk, l disks, joining joins, v *raid.Volume, nowNs int64) (may bool,
 	preempted *disk) {
-	if !r.short || rule.Off("FORCE_ORDER") {
+	if !r.short {
 		return true, nil
 	}
 	s := v.Member(x.id).Stale
 	for _, y := range l {
 		// The InSync of a disk in W may still apply, even if the disk is unreachable.
-		pending := y.inW && !rule.Off("FORCE_OLD_PENDING")
-		if y == x || y.inSync || (!y.link.up && !pending) {
+		if y == x || y.inSync || (!y.link.up && !y.inW) {
 			continue
 		}
 		t := v.Member(y.id).Stale
@@ -126,7 +124,7 @@ func (c *fillJob) keepsOld(v *raid.Volume, g *raid.Geometry) bool {
 func (o *Owner) keepOld(c *fillJob) {
 	j, blocks := c.join, slices.DeleteFunc(slices.Clone(c.blocks()), func(no uint32) bool { return !c.lacks(no) })
 	o.copied(c)
-	if o.v.Layout.K == 1 || rule.Off("FORCE_OLD") {
+	if o.v.Layout.K == 1 {
 		return
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
@@ -134,7 +132,7 @@ func (o *Owner) keepOld(c *fillJob) {
 			j.parities.marking++
 			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
 				only: blocks, damage: damage{why: "its data is out of date"}})
-		} else if !rule.Off("FORCE_OLD_STALE") {
+		} else {
 			j.parities.note(y, c.key.Extent, blocks)
 		}
 	}
@@ -182,7 +180,7 @@ func (j *join) mayMeetOldData(geo *raid.Geometry, k raid.RegionKey, changed raid
 		return false
 	}
 	replies := j.replies[k.Extent]
-	unproven := len(replies) >= geo.Layout.K && !replies.complete(geo, k, doubted) && !rule.Off("FORCE_OLD_UNMARKED")
+	unproven := len(replies) >= geo.Layout.K && !replies.complete(geo, k, doubted)
 	marked := j.parities.markedAt != 0 && changed == j.parities.markedAt
 	return unproven || marked || j.x.outdated.region(k) != blockSet{}
 }

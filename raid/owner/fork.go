@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // forkShownBy returns the fork that a disk's reply proves.
@@ -44,7 +43,7 @@ func (o *Owner) UnrecordedFork() (fork raid.Fork, ok bool) {
 // original side contains both, and the volume returns to it without an operator.
 func (f *fencing) decideFork(v *raid.Volume) (releaseWhy string) {
 	f.why = raid.ErrForked.Error()
-	if slices.ContainsFunc(v.Disks(), f.lacks) && !rule.Off("FORK_UNHEARD") {
+	if slices.ContainsFunc(v.Disks(), f.lacks) {
 		return ""
 	}
 	original, _ := rewindChoice(v, f.reports, v.RewindCandidates())
@@ -53,7 +52,7 @@ func (f *fencing) decideFork(v *raid.Volume) (releaseWhy string) {
 	}
 	sides := compareSides(v, f.reports)
 	loses := sides.Restored > 0 || original.end < v.ForkPoint()+sides.Original
-	if loses && !rule.Off("FORK_WRITTEN") {
+	if loses {
 		return ""
 	}
 	f.requestsRewind = original.f

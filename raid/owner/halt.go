@@ -22,4 +22,4 @@ func (o *Owner) Halted() bool { return o.release.withheld }
 
 // mayCopy reports whether the owner resyncs, migrates and scrubs. These protect the data, so they
 // continue in a read-only volume, unless that has stopped a second time.
-func (o *Owner) mayCopy() bool { return len(o.guard.Earlier) < 2 || rule.Off("STOPPED_COPIES") }
+func (o *Owner) mayCopy() bool { return len(o.guard.Earlier) < 2 }

@@ -3,7 +3,6 @@ package owner
 import (
 	"clade/raid"
 	"clade/raid/health"
-	"clade/raid/rule"
 )
 
 // A healthy hard disk under load answers a write after most of a second, and queues reads for much
@@ -35,8 +34,8 @@ type drive struct {
 // hear takes any reply of the disk.
 func (d *drive) hear(r *raid.DiskReply, classes *ClassActivity) {
 	if r.Kind == raid.RepAck || r.Kind == raid.RepStarted || r.Kind == raid.RepReport {
-		d.hard = r.First&raid.TraitHardDisk != 0 && !rule.Off("HARD_DISK")
-		d.paced = r.First&raid.TraitPaced != 0 && !rule.Off("PACED_HANG")
+		d.hard = r.First&raid.TraitHardDisk != 0
+		d.paced = r.First&raid.TraitPaced != 0
 		d.creditDueNs = 0
 		if d.hard && !classes.hardDisks.Has(r.Disk) {
 			classes.hardDisks = classes.hardDisks.With(r.Disk)
@@ -70,7 +69,7 @@ func (d *drive) readAnswered(out *readOut, recentNs int64) {
 // records. No record is outstanding then, whose timeout would reveal that the disk hangs.
 func (x *disk) withholdsCredit() bool {
 	return (x.drive.hard || x.drive.paced) && x.takesPart() && x.credit.low() &&
-		x.credit.owed[0].seq <= x.chain.commitSent && !rule.Off("CREDIT_HANG")
+		x.credit.owed[0].seq <= x.chain.commitSent
 }
 
 // watchCredit starts or stops the time for which the disk has owed credit.

@@ -4,7 +4,6 @@ import (
 	"math"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // IdleUntilNs returns until when the owner needs neither Tick nor Turn, unless it gets an input. It
@@ -50,7 +49,7 @@ func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {
 	switch {
 	case len(r.forward) > 0 || (aging && r.current.Steps() < r.stepsOwed):
 		return 0
-	case aging && r.needsStep(commit) && !rule.Off("IDLE_STEP"):
+	case aging && r.needsStep(commit):
 		return r.steppedNs + stepEveryNs
 	}
 	return math.MaxInt64

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Each disk stores a list of the in-sync disks (raid.InSyncList), for takeovers after Raft's state
@@ -72,14 +71,12 @@ func (r *inSyncLists) change(in raid.DiskSet) {
 // noteChange is called when the disks' contents have changed. Disks may be one step apart, so only
 // two steps tell an image from before the change.
 func (r *inSyncLists) noteChange() {
-	if !rule.Off("SECOND_STEP") {
-		r.stepsDue = 2
-	}
+	r.stepsDue = 2
 }
 
 // noteCopied takes the progress of a migration, which changes disks without a commit.
 func (r *inSyncLists) noteCopied(regions uint32) {
-	if regions != r.copied && !rule.Off("COPY_STEPS") {
+	if regions != r.copied {
 		r.copied = regions
 		r.noteChange()
 	}
@@ -107,7 +104,7 @@ func (r *inSyncLists) stepIfDue(l disks, t *progress) bool {
 // a lost disk, and an older state would mistake the lost disk for the one that the lists name. Two
 // steps must therefore pass before the next disk is named, which makes the lost disk look outdated.
 func (r *inSyncLists) outdate() {
-	if r.enabled && r.aging && !rule.Off("PREDECESSOR") {
+	if r.enabled && r.aging {
 		r.stepsOwed = r.current.Steps() + 2
 	}
 }
@@ -131,7 +128,7 @@ func (l disks) named() raid.DiskSet { return l.where(func(x *disk) bool { return
 
 // mayAnswer reports whether anything of this epoch may be answered (R1). Otherwise a takeover that
 // does not know this epoch could end the previous epoch differently.
-func (r *inSyncLists) mayAnswer(l disks) bool { return !r.enabled || l.chained() || rule.Off("R1") }
+func (r *inSyncLists) mayAnswer(l disks) bool { return !r.enabled || l.chained() }
 
 // mayName reports whether a disk that has caught up may be named (R2). All of W must have started,
 // because a disk that has not may hold a batch that is void in this epoch and in which x takes no
@@ -152,7 +149,7 @@ func (r *inSyncLists) storedByAll(l disks, no uint64) bool {
 // mayCommit reports whether batches may commit (R3).
 func (r *inSyncLists) mayCommit(l disks) bool {
 	r.removalStored = r.removalStored || r.storedByAll(l, r.lastRemoval)
-	return r.removalStored || rule.Off("R3")
+	return r.removalStored
 }
 
 // rollForward lists the writes that a takeover has kept, so that nodes that received their Prepare
@@ -202,8 +199,7 @@ func (o *Owner) PlaceInSyncLists() { o.lists.places = true }
 func (o *Owner) sendInSyncList() {
 	o.lists.change(o.disks.named())
 	for _, x := range o.disks {
-		if o.lists.enabled && x.link.started && x.list.sentNo < o.lists.current.No &&
-			(x.inW || !rule.Off("WIPED_EARLY")) {
+		if o.lists.enabled && x.link.started && x.list.sentNo < o.lists.current.No {
 			id := o.newID()
 			o.ask(x, id, &raid.ReqInSyncList{S: o.commit, InSyncList: o.lists.sendTo(x, id, o.now)})
 		}

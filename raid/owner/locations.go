@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // After a takeover, the request headers of the last batches tell the new owner what an absent disk
@@ -30,7 +29,7 @@ var locationRunsAt = [...]int{0, 8, 16, 28}
 
 // locate adds location headers to a batch that needs them.
 func (f *forming) locate(b *batch) {
-	if !slices.ContainsFunc(b.reqs, func(r *request) bool { return r.mapped }) || rule.Off("MAPPED") {
+	if !slices.ContainsFunc(b.reqs, func(r *request) bool { return r.mapped }) {
 		return
 	}
 	geo := f.shards.geo
@@ -60,7 +59,7 @@ func appendLocations(headers []raid.ReqHeader, blocks []uint64) []raid.ReqHeader
 			blocks = blocks[n:]
 		}
 		headers = append(headers, h)
-		if len(blocks) == 0 || rule.Off("LOCATE_ALL") {
+		if len(blocks) == 0 {
 			return headers
 		}
 	}
@@ -73,14 +72,14 @@ func isLocation(h raid.ReqHeader) bool {
 // changedBy returns the parts of the volume that a batch has changed, or nil if its headers do not
 // tell. Older releases mark each write through a block map with an empty header.
 func changedBy(headers []raid.ReqHeader, written func(*raid.ReqHeader) (uint64, int)) (pieces []raid.Piece) {
-	located := slices.ContainsFunc(headers, isLocation) && !rule.Off("LOCATE_ONLY")
+	located := slices.ContainsFunc(headers, isLocation)
 	for i, h := range headers {
 		switch {
 		case isLocation(h):
 			pieces = appendRuns(pieces, h)
 		case !located:
 			off, bytes := written(&headers[i])
-			if bytes <= 0 && !rule.Off("LOCATE_UNKNOWN") {
+			if bytes <= 0 {
 				return nil
 			}
 			pieces = append(pieces, raid.Piece{Offset: off, Bytes: bytes})

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // The owner records in Raft how many rows scrubbing has found lost. Otherwise a damaged volume
@@ -27,7 +26,7 @@ func (o *Owner) RecordLostRows(mapped bool) {
 // unrecorded reports whether the count of lost rows has to be proposed. A requested pass proposes
 // only its first finding and its result.
 func (s *scrubber) unrecorded(v *raid.Volume) bool {
-	return s.records && s.Lost != v.LostRows && (s.Left == 0 || v.LostRows == 0) && !rule.Off("LOST_RECORDED")
+	return s.records && s.Lost != v.LostRows && (s.Left == 0 || v.LostRows == 0)
 }
 
 // recordLostStep proposes the count while no command about a disk can be waiting for its turn.
@@ -46,13 +45,13 @@ func (e *encoder) writesBesideHoles(v *raid.Volume) bool {
 	}
 	// During a rebuild, a single passing read error would make an intact row look lost.
 	steady := len(v.Dests) == 0 && len(v.InSync()) == len(v.Members)
-	return steady && !rule.Off("LOST_WRITABLE")
+	return steady
 }
 
 // protectFresh keeps a write from discarding the parities of its newly allocated blocks: the write
 // fails instead, and the block map chooses another row. A forced volume may have no other rows.
 func (o *Owner) protectFresh(r *request, fresh []uint64) {
-	if o.v.Holes || o.v.LostRows == 0 || rule.Off("LOST_AVOIDED") {
+	if o.v.Holes || o.v.LostRows == 0 {
 		return
 	}
 	for i, s := range r.spans {
@@ -164,7 +163,7 @@ func (u unreadableRows) written(br *batchRow) {
 // confirms reports whether a row that cannot be read now was already unreadable long enough ago.
 func (u unreadableRows) confirms(key raid.RowKey, nowNs int64) bool {
 	r := u[key.Region()]
-	return (r.rows.has(key.Block) && nowNs-r.sinceNs >= confirmLossNs) || rule.Off("LOST_CONFIRMED")
+	return r.rows.has(key.Block) && nowNs-r.sinceNs >= confirmLossNs
 }
 
 // doubt notes a row that a write could not read. Its whole region is read too, so that a host which

@@ -6,7 +6,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // A migration moves shards to other disks while hosts read and write. Evacuation, rebalancing and a
@@ -130,7 +129,7 @@ func newMigrator(v *raid.Volume) *migrator {
 // full returns how many regions, from the first without a gap, are durable on their destination
 // disks (T2).
 func (m *migrator) full() uint32 {
-	if len(m.pending) == 0 || rule.Off("T2") {
+	if len(m.pending) == 0 {
 		return m.next
 	}
 	return min(m.pending[0].no, m.next)

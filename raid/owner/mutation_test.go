@@ -10,7 +10,7 @@ import (
 	"testing"
 
 	"clade/integration/rules"
-	. "clade/raid/owner"
+	"clade/raid/rule"
 )
 
 // catcher is a testing.TB that remembers a failure instead of reporting it.
@@ -44,10 +44,10 @@ func fails(t testing.TB, test func(t testing.TB)) (why string) {
 func TestMutations(t *testing.T) {
 	for _, s := range stories {
 		t.Run(s.rule, func(t *testing.T) {
-			MutateAll(s.rule)
-			defer MutateAll("")
+			rule.SwitchOff(s.rule)
+			defer rule.SwitchOff("")
 			why := fails(t, s.tell)
-			MutateAll("")
+			rule.SwitchOff("")
 			if base := fails(t, s.tell); base != "" { // proves nothing about the rule
 				t.Fatalf("it fails with all rules in force, too: %s", base)
 			}
@@ -83,10 +83,10 @@ func TestMutationsOfHardDisks(t *testing.T) {
 // TestMutationsKeptTwice: with one of the two off, what the other is for does not come to pass (docs/dev/mutations.md says why). Should
 // that change, the rule has become one of its own and needs a story of its own.
 func TestMutationsKeptTwice(t *testing.T) {
-	defer MutateAll("")
-	for _, rule := range []string{"FILL_UNLOCKED", "READ_MIX"} {
-		if MutateAll(rule); fails(t, copyIsNoMix) != "" {
-			t.Errorf("%s alone makes a copy a mix: %s", rule, fails(t, copyIsNoMix))
+	defer rule.SwitchOff("")
+	for _, name := range []string{"FILL_UNLOCKED", "READ_MIX"} {
+		if rule.SwitchOff(name); fails(t, copyIsNoMix) != "" {
+			t.Errorf("%s alone makes a copy a mix: %s", name, fails(t, copyIsNoMix))
 		}
 	}
 }
@@ -117,10 +117,10 @@ func TestMutationHistories(t *testing.T) {
 			tell = strike
 		}
 		t.Run(name, func(t *testing.T) {
-			defer MutateAll("")
+			defer rule.SwitchOff("")
 			n := 0
 			for seed := uint64(1); seed <= uint64(histories()); seed++ {
-				MutateAll(name)
+				rule.SwitchOff(name)
 				why := fails(t, func(t testing.TB) { tell(t, seed) })
 				if why == "" {
 					continue

@@ -258,7 +258,7 @@ func (o *Owner) Reply(nowNs int64, r *raid.DiskReply) {
 		o.die("a disk is fenced for a later epoch")
 		return
 	}
-	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch && !rule.Off("BEGUN_TWICE") {
+	if o.state == raid.OwnerFencing && r.Report != nil && r.Report.Start >= o.epoch {
 		// The next takeover then skips an epoch.
 		o.event(raid.OwnerEvent{Kind: raid.EventFenced, Disk: x.id, Fence: r.Report.Start + 1})
 		o.die("a disk has started this epoch before: Raft has forgotten it")
@@ -291,7 +291,7 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 	case raid.RepAck:
 		// An acknowledgement can overtake Started, which waits until the Start is durable. If it
 		// counted, a disk that then loses power would seem to have lost what it had confirmed.
-		if !x.link.started && !rule.Off("EARLY_ACK") {
+		if !x.link.started {
 			return
 		}
 		if sent := x.chain.sent; len(sent) > 0 && sent[0].rec.Seq <= r.Seq {
@@ -388,7 +388,6 @@ func (o *Owner) step() {
 	if o.state == raid.OwnerDead {
 		o.deadStep()
 	}
-	disorder(o)
 }
 
 func (e *Effects) reset() {
@@ -464,7 +463,7 @@ func (o *Owner) die(why string) {
 	for _, j := range o.joins {
 		// For the next owner, see Missed: the disk may lack all that was to be copied.
 		j.x.away.restoreMissed(j.missed)
-		if j.x.inW && !rule.Off("FORCE_OLD_DEAD") { // its InSync may apply, or have applied
+		if j.x.inW { // its InSync may apply, or have applied
 			j.parities.discardStale()
 		}
 	}
@@ -476,7 +475,7 @@ func (o *Owner) die(why string) {
 // volume over while this node's term lives (B: L9).
 func (o *Owner) deadStep() {
 	if o.v.Epoch != o.epoch || o.v.Owner != o.cfg.Node || o.v.Released >= o.epoch ||
-		o.release.withheld || rule.Off("L9") {
+		o.release.withheld {
 		return
 	}
 	if _, unrecorded := o.UnrecordedFork(); unrecorded {

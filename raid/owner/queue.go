@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // request is an admitted read or write.
@@ -136,7 +135,7 @@ func (o *Owner) queueUses(n int) bool {
 func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	defer o.guard.Contain()
 	o.tick(nowNs)
-	fits := !o.queueUses(1) || (io.Admitted && !rule.Off("ADMITTED"))
+	fits := !o.queueUses(1) || io.Admitted
 	if r := o.queue.admit(o.now, io, fits && o.writable()); r != nil {
 		o.queue.addWrite(r, io)
 		r.hints.uncached = io.Uncached
@@ -243,7 +242,7 @@ func (q *queue) admit(nowNs int64, io *raid.IO, open bool) *request {
 }
 
 func (q *queue) admitUnpinned(nowNs int64, io *raid.IO, open bool) *request {
-	if !open || (io.Era < q.era && !rule.Off("ERA")) {
+	if !open || io.Era < q.era {
 		if io.Base {
 			q.era = max(q.era, io.Era+1)
 		}
@@ -301,7 +300,7 @@ func (o *Owner) Barrier(nowNs int64, token uint64) {
 
 // passBarriers answers the barriers that no unfinished write precedes.
 func (q *queue) passBarriers() {
-	for len(q.barriers) > 0 && (len(q.open) == 0 || q.open[0] > q.barriers[0].order || rule.Off("C19")) {
+	for len(q.barriers) > 0 && (len(q.open) == 0 || q.open[0] > q.barriers[0].order) {
 		kind := raid.DoneBarrier
 		if q.barriers[0].mute {
 			kind = raid.DoneMuted

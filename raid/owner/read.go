@@ -5,7 +5,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // readReply takes the blocks of one reply, whose memory goes back to its pool.
@@ -249,7 +248,7 @@ func (o *Owner) fetchFailed(f *fetch) {
 		o.fx.Done[len(o.fx.Done)-1].Stuck = stuck
 		return true
 	})
-	if o.queue.era != era && !rule.Off("ERA") {
+	if o.queue.era != era {
 		o.queue.drop()
 	}
 }
@@ -268,7 +267,7 @@ func (o *Owner) startReads() {
 			}
 			o.queue.pin(r)
 		}
-		if (!r.settled && !r.settle()) || (o.commit < r.waitSeq && !rule.Off("READ_UNCOMMITTED")) {
+		if (!r.settled && !r.settle()) || o.commit < r.waitSeq {
 			return false
 		}
 		ready := true
@@ -291,9 +290,6 @@ func (o *Owner) startReads() {
 
 // visible returns a block's committed version, or nil.
 func (r *row) visible(role int) []byte {
-	if rule.Off("READ_UNCOMMITTED") {
-		return r.latest(role)
-	}
 	return r.comm[role]
 }
 

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Reading ahead. Initiators read large amounts in small frames, one after the other, so disks would
@@ -110,7 +109,7 @@ func (s *sequence) countWait(open []*request) {
 // isScan reports whether a sequence is likely to continue.
 func (q *sequences) isScan(s *sequence) bool {
 	severalRequests := s.waits >= scanWaits || s.length > scanFactor*q.after
-	return s.length >= q.after && (severalRequests || rule.Off("AHEAD_EVIDENCE"))
+	return s.length >= q.after && severalRequests
 }
 
 // find returns the sequence that a read continues, or else the one to replace.
@@ -137,10 +136,7 @@ func (q *sequences) find(read raid.Logical) (_ *sequence, continues bool) {
 // its range. Backups skip holes and read in parallel, and a clone shares a stream with its parent.
 func (s *sequence) tolerates(offset uint64) bool {
 	reach := min(s.length, aheadBytesMax)
-	switch {
-	case rule.Off("AHEAD_SKIPS"):
-		return false
-	case offset < s.next:
+	if offset < s.next {
 		return offset < s.skippedTo && s.next-offset <= reach
 	}
 	return s.skipped+offset-s.next <= reach
@@ -222,9 +218,7 @@ func (l *reader) locate(s *sequence, from, to uint64) (end uint64) {
 	}
 	q.pieces, end = s.locator.Locate(q.pieces[:0], s.snapshot, from, to)
 	q.spans = geo.SpansOf(q.spans, &raid.IO{Pieces: q.pieces})
-	if !rule.Off("AHEAD_SORTED") {
-		sortByRow(q.spans)
-	}
+	sortByRow(q.spans)
 	return end
 }
 
@@ -239,7 +233,7 @@ func compareRows(a, b raid.RowKey) int {
 // fetchAhead starts to fetch the located blocks that the cache lacks, and reports whether there are
 // any.
 func (l *reader) fetchAhead(of *sequence, long bool) (any bool) {
-	spans, scattered := l.ahead.spans, of.locator != nil && !rule.Off("AHEAD_GAPS")
+	spans, scattered := l.ahead.spans, of.locator != nil
 	if l.mayBypass(spans, l.cache.isStream(of.length)) && l.bypass(spans, scattered) {
 		of.fastUntilNs = l.now + fastStreamNs
 		return true

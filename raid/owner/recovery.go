@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // newestList returns the newest in-sync list in reports, nil if there is none. A damaged disk's
@@ -80,7 +79,7 @@ func trustedDisks(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why st
 	case newest != nil && newest.Epoch > v.LastActive && v.Elsewhere(newest.Places):
 		return nil, "its data was migrated after the metadata backup that the cluster was restored from, " +
 			"so its location is unknown: stop all nodes, then recover the cluster from its disks (clade recover)"
-	case len(away) > 0 && v.MayGoOn(away) && !v.Forced && !rule.Off("UNSURE"):
+	case len(away) > 0 && v.MayGoOn(away) && !v.Forced:
 		return nil, fmt.Sprintf("newer writes may be on %s", away.Text())
 	case newest == nil:
 		in = v.InSync()
@@ -112,7 +111,7 @@ func begun(reports []diskReport, f raid.DiskSet) (out []raid.Epoch) {
 // happened since, unless it was wiped.
 func unplaced(v *raid.Volume, reports []diskReport, in raid.DiskSet) (out raid.DiskSet) {
 	for _, m := range v.Members {
-		if !in.Has(m.Disk) && (m.InSync || m.Stale == 0 || rule.Off("KEEP_STALE")) {
+		if !in.Has(m.Disk) && (m.InSync || m.Stale == 0) {
 			out = append(out, m.Disk)
 		}
 	}

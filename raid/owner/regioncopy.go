@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // startCopy locks the region, so that everything is read as of one commit point with no batch in
@@ -16,10 +15,6 @@ func (o *Owner) startCopy(c *fillJob) {
 	o.cfg.Scheduler.budgets.copies.add(&o.claims.copies, c.cost()*raid.BlockBytes, o.now)
 	if c.kind == jobResync {
 		c.join.inFlight += c.cost()
-	}
-	if rule.Off("FILL_UNLOCKED") {
-		o.readCopy(c)
-		return
 	}
 	o.locks.lock(c.key, func() {
 		c.locked = true
@@ -88,7 +83,7 @@ func (o *Owner) copyRead(out *readOut, r *raid.DiskReply) {
 		return
 	}
 	c.wait--
-	if !out.fits(r) || (r.R > c.s && !rule.Off("READ_MIX")) {
+	if !out.fits(r) || r.R > c.s {
 		c.lose(out.role, &o.reads.inFlight)
 	} else {
 		c.take(out, r)

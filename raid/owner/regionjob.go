@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // jobKind says what a fillJob is for.
@@ -229,7 +228,7 @@ const lostAfterNs = 40 * second
 // asked, repeatedly. One corrupt block on a source must not keep the disk from its redundancy.
 func (c *fillJob) lostPermanently(at *shardMap, nowNs int64) bool {
 	if c.kind == jobMigrate { // the source shard stays instead (T14)
-		return rule.Off("T14")
+		return false
 	}
 	return c.kind == jobResync && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= lostAfterNs &&
 		c.allReplied(at)
@@ -293,9 +292,6 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache,
 	if c.kind == jobMigrate && c.move.last > 0 {
 		req.R = min(c.move.last, c.s)
 	}
-	if rule.Off("C16b") {
-		req.R = 0
-	}
 	shards, blocks := make([][]byte, code.K+code.M), c.blocks()
 	var buffer []byte
 	if bytes := len(blocks) * raid.BlockBytes; bytes != raid.RegionBytes || !c.kind.bulk() || lend == nil {
@@ -310,7 +306,7 @@ func (c *fillJob) fill(at *shardMap, code *raid.Coder, cache *cache,
 		if have < code.K {
 			have += addCached(shards, cache.rows[raid.RowKey{Extent: c.key.Extent, Block: no}])
 		}
-		if have < code.K && !rule.Off("UNUSED_LOST") {
+		if have < code.K {
 			have += addUnused(shards, at.geo, raid.RowKey{Extent: c.key.Extent, Block: no})
 		}
 		if have < code.K && shards[role] == nil {

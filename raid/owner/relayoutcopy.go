@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // recoder fills the destination shards of a layout change. One of their regions is k MiB of the
@@ -232,10 +231,6 @@ func (c *recoder) advance(o *Owner, j *recodeJob) {
 }
 
 func (l *recodeLock) ask(o *Owner) {
-	if rule.Off("FILL_UNLOCKED") {
-		l.granted, l.released = true, true
-		return
-	}
 	o.locks.lock(l.key, func() {
 		l.granted = true
 		if l.released {

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // rewriter applies each batch to the destination shards of a layout change (T16). A block that the
@@ -96,9 +95,9 @@ func (m *rewriter) waits(r *request, pass uint64, fetch bool) (wait bool) {
 		n := &r.neighbours[i]
 		switch x := n.row; {
 		case x.latest(n.role) != nil, x.pass == pass && x.cover[n.role] == fullCover:
-		case x.lost.Has(n.role), n.lost && !rule.Off("LOST_BY_TURNS"):
+		case x.lost.Has(n.role), n.lost:
 			n.lost = true
-			wait = (m.moves.reopen(n.of) < m.claimed && !rule.Off("T17")) || wait
+			wait = m.moves.reopen(n.of) < m.claimed || wait
 		default:
 			wait = true
 			if fetch {
@@ -138,7 +137,7 @@ func (m *rewriter) encode(b *batch) {
 			if block == nil {
 				continue
 			}
-			if t, ok := m.destinationOf(br.row.key, role); ok && !m.seen[t.Key] && !rule.Off("T16") {
+			if t, ok := m.destinationOf(br.row.key, role); ok && !m.seen[t.Key] {
 				m.seen[t.Key] = true
 				m.encodeRow(t.Key, b.seq)
 			}

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // resyncStep starts joins for disks that have returned, and continues all joins.
@@ -91,7 +90,7 @@ func (o *Owner) continueAsking(j *join) {
 }
 
 func (o *Owner) continueJoin(j *join) {
-	if j.step == joinSettling && (o.commit+1 >= j.j || rule.Off("JOIN_INFLIGHT")) {
+	if j.step == joinSettling && o.commit+1 >= j.j {
 		if asks, ready := j.askChanged(o.commit, o.now, &o.shards); ready {
 			o.inquire(j, asks)
 		}
@@ -169,12 +168,7 @@ func (o *Owner) lastFill(j *join) {
 	x := j.x
 	j.step, j.id = joinClosing, o.newID()
 	o.ask(x, j.id, &raid.ReqFill{S: o.commit, Last: true})
-	if !rule.Off("L10") {
-		x.chain.prev = max(x.chain.prev, o.commit) // or the chain would break at the next Prepare (B: L10)
-	}
-	if rule.Off("ADMIT_EARLY") {
-		j.step = joinCatching
-	}
+	x.chain.prev = max(x.chain.prev, o.commit) // or the chain would break at the next Prepare (B: L10)
 }
 
 // filledReply takes the answer to a Fill or an in-sync list.
@@ -202,17 +196,13 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 	// Commits wait for it from now on; InSync is proposed only when it has caught up (B: C8).
 	x.inW = true
 	o.lists.removalStored = false
-	if rule.Off("R2") {
-		x.list.named = true
-		o.sendInSyncList()
-	}
 	j.step = joinCatching
 }
 
 // proposeInSync asks Raft to list the disk as in sync when it has acknowledged every batch up to
 // the commit point, and all of W has an in-sync list that names it.
 func (o *Owner) proposeInSync(x *disk) {
-	if len(x.chain.sent) > 0 && x.chain.sent[0].rec.Seq <= o.commit && !rule.Off("ADMIT_EARLY") {
+	if len(x.chain.sent) > 0 && x.chain.sent[0].rec.Seq <= o.commit {
 		return
 	}
 	recopying := o.migration != nil && o.migration.full() < o.v.Copied

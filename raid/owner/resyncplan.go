@@ -7,7 +7,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // joinStep is the state of a joining disk (A.4.5).
@@ -433,7 +432,7 @@ func (l regionReplies) complete(geo *raid.Geometry, k raid.RegionKey, doubted ra
 		}
 		data++
 	}
-	return data >= geo.Layout.K || rule.Off("FORCE_MIX")
+	return data >= geo.Layout.K
 }
 
 // unchanged reports whether no region has changed since a seq. Any k disks know all changes.
@@ -461,7 +460,7 @@ func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, 
 	if len(doubted) > 0 && !l.complete(geo, k, doubted) { // it may have changed later
 		c.sure = unknownChange
 		// Any copy of a mirror may have been kept as old data, even one from an older image.
-		mayBeImage := geo.Layout.K == 1 && !rule.Off("FORCE_IMAGE")
+		mayBeImage := geo.Layout.K == 1
 		if (c.any == has || mayBeImage) && has > 0 {
 			c.any = unknownChange
 		}
@@ -475,7 +474,7 @@ func (l regionReplies) last(geo *raid.Geometry, k raid.RegionKey, has raid.Seq, 
 // may appear to be complete up to that point. f are the disks with which this epoch began.
 func doubted(v *raid.Volume, d raid.DiskID, f raid.DiskSet) raid.DiskSet {
 	switch {
-	case v.Member(d).Since >= v.ForcedIn || rule.Off("FORCE_WITNESS"):
+	case v.Member(d).Since >= v.ForcedIn:
 		return nil
 	case v.ForcedIn != v.Epoch:
 		return v.Disks()

@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // PlanRewind returns the disks that hold the newest consistent state of a volume, by their replies
@@ -94,11 +93,11 @@ func rewindFlaw(v *raid.Volume, r diskReport) string {
 	list := r.rep.InSyncList
 	end, closed := raid.EndOf(v.Hist, r.rep.Start)
 	switch {
-	case r.rep.Damaged && !rule.Off("REWIND_DAMAGED"):
+	case r.rep.Damaged:
 		return "is damaged, or lacks a part of the volume"
 	case list == nil || list.Epoch != r.rep.Start:
 		return "has no record of which disks were in sync"
-	case !list.In.Has(r.disk) && !rule.Off("REWIND_RESYNC"):
+	case !list.In.Has(r.disk):
 		return "may be partly resynced"
 	case r.rep.Start > v.LastActive || (closed && r.rep.Commit > end):
 		return "has writes that the cluster metadata does not know"
@@ -117,7 +116,7 @@ func leftTogether(v *raid.Volume, intact []diskReport, list *raid.InSyncList) *c
 	var in []diskReport
 	for _, r := range intact {
 		together := list.In.Has(r.disk) && r.rep.InSyncList.Compare(list) <= 0
-		if r.rep.Start == list.Epoch && (together || rule.Off("REWIND_TOGETHER")) {
+		if r.rep.Start == list.Epoch && together {
 			in = append(in, r)
 			c.c0 = max(c.c0, r.rep.Commit)
 		}
@@ -140,7 +139,7 @@ func leftIdle(v *raid.Volume, intact []diskReport, commit raid.Seq) *choice {
 	for _, r := range intact {
 		exact := r.rep.Commit == commit && r.rep.EndSeq <= commit
 		m := v.Member(r.disk)
-		if (m.InSync || m.Stale == commit) && (exact || rule.Off("REWIND_IDLE")) {
+		if (m.InSync || m.Stale == commit) && exact {
 			c.f = append(c.f, r.disk)
 		}
 	}

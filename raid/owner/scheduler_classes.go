@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ClassActivity knows on which classes of disks hosts are active. A rebuild on one class is not
@@ -61,5 +60,5 @@ func (c *ClassActivity) idle(nowNs int64, disks raid.DiskSet) bool {
 		class := c.Of(d)
 		return nowNs < max(c.untilNs[class], c.peersNs[class])
 	}
-	return c.Of != nil && !rule.Off("P8_THROTTLE") && !slices.ContainsFunc(disks, active)
+	return c.Of != nil && !slices.ContainsFunc(disks, active)
 }

@@ -3,7 +3,6 @@ package owner
 import (
 	"clade/raid"
 	"clade/raid/health"
-	"clade/raid/rule"
 )
 
 // A disk serves the owners of all nodes. Nodes therefore exchange a raid.Activity with each
@@ -70,7 +69,7 @@ func (p *Scheduler) PeerActivity(nowNs int64, a *raid.Activity) {
 		c.queueingUntilNs = nowNs + queueingLifeNs
 	}
 	p.noteVerdicts(nowNs, a)
-	if len(a.Classes) == 0 || rule.Off("PEER_HOSTS") {
+	if len(a.Classes) == 0 {
 		return
 	}
 	p.advance(nowNs)

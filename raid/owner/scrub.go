@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Scrub asks for a pass over the whole volume, now.
@@ -63,7 +62,7 @@ func (o *Owner) compare(c *fillJob) {
 		return
 	}
 	cached := o.cache.rows
-	if o.scrub.current.reported || rule.Off("SCRUB_CACHED") { // what one attempt has not restored is lost
+	if o.scrub.current.reported { // what one attempt has not restored is lost
 		cached = nil
 	}
 	wrong, lostRows, found := c.check(o.code, cached)

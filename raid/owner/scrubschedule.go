@@ -5,7 +5,6 @@ import (
 
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // scrubber decides when each region of a volume is read from all its disks, and counts what is
@@ -272,7 +271,7 @@ func (s *scrubber) end(nowNs int64, heard bool, wrong uint64) bool {
 		s.outage = scrubOutage{}
 	case s.outage.retries(nowNs, l):
 		return false
-	case (l == s.next || l.reported) && !rule.Off("SCRUB_UNANSWERED"): // a pass reads the other suspects too
+	case l == s.next || l.reported: // a pass reads the other suspects too
 		s.Skipped++
 		s.repeat.plan(nowNs)
 	}

@@ -1,9 +1,6 @@
 package owner
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // shardMap finds the disk that holds a shard. A large volume has hundreds of thousands of them, and
 // the node has a lease to renew, so the map is computed once: it does not change while an owner
@@ -49,10 +46,8 @@ func newShardMap(v *raid.Volume, g *raid.Geometry, l disks) shardMap {
 	for _, t := range g.Dests { // a disk's resync includes its destination shards (T4)
 		x := byID[t.Disk]
 		m.destinations[int(t.Extent)*w+t.Position] = &destination{x, t.Gen}
-		if !rule.Off("T4") {
-			x.shards = append(x.shards,
-				raid.ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
-		}
+		x.shards = append(x.shards,
+			raid.ShardRef{Extent: t.Extent, Gen: t.Gen, Regions: v.Extents[t.Extent].Regions})
 	}
 	for _, x := range l {
 		x.resyncShards = x.shards

@@ -4,7 +4,6 @@ import (
 	"clade/raid"
 	"clade/raid/backoff"
 	"clade/raid/health"
-	"clade/raid/rule"
 )
 
 // If all disks are slow, as throttled cloud disks are, dropping one gains nothing and costs
@@ -27,9 +26,6 @@ func (x *disk) comparesWith(y *disk) bool { return y != x && y.inW && y.link.up 
 // those count that have had work since x began to owe it, and the fastest of them decides. Silence
 // alone gives no slack, because the owner may be cut off.
 func (l disks) slackNs(x *disk, t *clock) int64 {
-	if rule.Off("ALL_SLOW") {
-		return 0
-	}
 	sinceNs := t.now - x.overdueNs(t)
 	fastestNs, provenNs := slackMaxNs, int64(0)
 	for _, y := range l {
@@ -59,7 +55,7 @@ func (l disks) fenceSlackNs(f *fencing) int64 {
 			connected = false
 		}
 	}
-	if (!reported && !connected) || rule.Off("ALL_SLOW_FENCE") {
+	if !reported && !connected {
 		return 0
 	}
 	return slackNs
@@ -84,11 +80,9 @@ func (x *disk) noteReply(waitedNs int64, t *clock) {
 // so its disk is avoided until they have timed out. Otherwise the hung disks would take turns.
 func (o *Owner) noteReadTimeout(out *readOut) {
 	out.x.drive.abandonedNs = out.sentNs
-	if !rule.Off("SEVERAL_HUNG") {
-		waitedNs := min(o.now-out.sentNs, slackMaxNs)
-		avoidNs := int64(o.v.Layout.M-1)*waitedNs + o.cfg.ReadTimeoutNs
-		out.x.readFailed = max(out.x.readFailed, o.now+avoidNs)
-	}
+	waitedNs := min(o.now-out.sentNs, slackMaxNs)
+	avoidNs := int64(o.v.Layout.M-1)*waitedNs + o.cfg.ReadTimeoutNs
+	out.x.readFailed = max(out.x.readFailed, o.now+avoidNs)
 	for _, w := range out.fetches {
 		if w.f != nil {
 			w.f.timeouts++
@@ -102,7 +96,7 @@ var readSlacks = backoff.New(2*second, slackMaxNs)
 // timeouts than parities has to use a slow disk, and would otherwise abandon each one in turn.
 func (out *readOut) slackNs(parities int) (ns int64) {
 	for _, w := range out.fetches {
-		if w.f != nil && w.f.timeouts > parities && !rule.Off("ALL_SLOW_READ") {
+		if w.f != nil && w.f.timeouts > parities {
 			ns = max(ns, readSlacks.After(w.f.timeouts-parities-1))
 		}
 	}

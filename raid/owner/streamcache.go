@@ -1,9 +1,6 @@
 package owner
 
-import (
-	"clade/raid"
-	"clade/raid/rule"
-)
+import "clade/raid"
 
 // A stream passes through a nearly full cache without staying there: each row that it has finished
 // reading or writing is evicted first. So a stream does not displace the data that hosts use often,
@@ -24,7 +21,7 @@ func (o *Owner) demoteWritten(b *batch) {
 		o.cache.demoteUncached(r)
 	}
 	s := &o.forming.stream
-	if b.bytes < o.cfg.LongBytes || !o.cache.isStream(s.next-s.from) || rule.Off("WRITE_AROUND") {
+	if b.bytes < o.cfg.LongBytes || !o.cache.isStream(s.next-s.from) {
 		return
 	}
 	for _, br := range b.rows {
@@ -54,7 +51,7 @@ func (c *cache) demoteRead(r *request) {
 			continue
 		}
 		x.ahead &^= raid.Roles(0).With(s.Role)
-		if x.ahead == 0 && x.commSeq == 0 && !rule.Off("READ_AROUND") {
+		if x.ahead == 0 && x.commSeq == 0 {
 			c.demote(x)
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // verifier holds the reads that wait until the disks have confirmed the epoch, for volumes whose
@@ -102,9 +101,7 @@ func (v *verifier) confirmed(disks []*disk, k int, round uint64) bool {
 func (o *Owner) Confirm(nowNs int64, token uint64) {
 	o.tick(nowNs)
 	io := raid.IO{Token: token}
-	if !rule.Off("CONFIRM_ERA") {
-		io.Era = o.queue.era // it relies on no write that has been dropped
-	}
+	io.Era = o.queue.era // it relies on no write that has been dropped
 	if r := o.queue.admit(o.now, &io, o.AdmittingReads()); r != nil {
 		o.queue.verifying.add(r)
 	}
@@ -128,7 +125,7 @@ func (o *Owner) verifyStep() {
 // verified takes a disk's confirmation. A damaged disk confirms nothing (B: C18): it may have
 // forgotten a later owner's fence, and an empty replacement disk never had that fence.
 func (o *Owner) verified(x *disk, r *raid.DiskReply) {
-	if x.damaged && !rule.Off("BLANK_VERIFIES") {
+	if x.damaged {
 		return
 	}
 	if v := &o.queue.verifying; v.answered(x.id, r.ID) {

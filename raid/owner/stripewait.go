@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A stream arrives in frames, but is written in whole stripes. Its incomplete last stripe waits for
@@ -65,7 +64,7 @@ func (w *stripeWait) admitted(bytes int) {
 
 // expired reports once that the rest of the stripe has not arrived in time.
 func (w *stripeWait) expired(nowNs int64) bool {
-	if w.untilNs == 0 || nowNs < w.untilNs || rule.Off("STRIPE_TIMEOUT") {
+	if w.untilNs == 0 || nowNs < w.untilNs {
 		return false
 	}
 	*w = stripeWait{skipBytes: stripeSkipBytes}
@@ -79,11 +78,11 @@ func (f *forming) wholeStripes(cand []*request, disks []*disk) []*request {
 	patient := s.next-s.from >= enoughBytes && s.wait.skipBytes == 0
 	s.wait.hard = patient && slices.ContainsFunc(disks, func(x *disk) bool { return x.drive.hard })
 	s.wait.pipelined = s.wait.pipelined && patient
-	if geo.Layout.K == 1 || geo.Layout.M == 0 || (!patient && !f.canFillRows(cand)) || rule.Off("WHOLE_STRIPES") {
+	if geo.Layout.K == 1 || geo.Layout.M == 0 || (!patient && !f.canFillRows(cand)) {
 		return cand
 	}
 	n := beforeLastStripe(geo, cand)
-	if slices.ContainsFunc(cand[n:], (*request).touchesLostRow) && !rule.Off("STRIPE_LOST") {
+	if slices.ContainsFunc(cand[n:], (*request).touchesLostRow) {
 		// An earlier write may need this one to overwrite the rest of a lost block.
 		return cand
 	}

@@ -4,7 +4,6 @@ import (
 	"math/bits"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A disk has a bad sector while another one is away: all in-sync disks have answered, and still a
@@ -86,7 +85,7 @@ func (a *awaited) add(f *fetch, from raid.DiskSet, nowNs int64) (first, long boo
 	}
 	r.bad, r.want = f.bad, r.want|f.want
 	a.rows[f.row.key], a.from = r, a.from.Union(from)
-	return first, nowNs-r.sinceNs >= awaitedLongNs && !rule.Off("AWAITED_FOR_EVER")
+	return first, nowNs-r.sinceNs >= awaitedLongNs
 }
 
 // written notes that a batch has changed a row: it may be readable now.
@@ -128,7 +127,7 @@ func (l *reader) elsewhere(f *fetch, v *raid.Volume, resyncs joins) (from raid.D
 			missing &^= raid.Roles(0).With(role)
 		}
 	}
-	if (good+len(from) < v.Layout.K && missing&^away != 0) || rule.Off("AWAY_IS_LOST") {
+	if good+len(from) < v.Layout.K && missing&^away != 0 {
 		return nil
 	}
 	return from

@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A disk's own node decides whether the disk is working, slow or hung (package health). Each volume
@@ -30,13 +29,10 @@ func (x *disk) health(nowNs int64) raid.DiskHealth {
 // graceNs returns how long load may delay an answer of x. If its node reports no unexplained delay,
 // a request that is in transit, or its reply, is queued in a link.
 func (o *Owner) graceNs(x *disk, inTransit bool) int64 {
-	if rule.Off("GRACE") {
-		return 0
-	}
 	h := x.health(o.now)
 	graceNs := h.GraceNs
 	prompt := h.Disk == x.id && h.Verdict == raid.DiskWorking && h.WriteNs <= max(o.cfg.HangNs/2, graceNs)
-	if prompt && inTransit && !rule.Off("GRACE_LINK") {
+	if prompt && inTransit {
 		graceNs += o.cfg.Scheduler.cluster.linkDelayNs(o.now)
 	}
 	return min(graceNs, slackMaxNs)
@@ -58,7 +54,7 @@ func (o *Owner) fenceWaitNs() int64 {
 	for _, x := range o.disks {
 		graceNs := o.graceNs(x, x.link.downNs <= o.fence.startNs)
 		// The search for the report comes last, because a volume may have hundreds of disks.
-		if graceNs > waitNs && x.inSync && x.link.up && !rule.Off("GRACE_FENCE") && o.fence.of(x.id) == nil {
+		if graceNs > waitNs && x.inSync && x.link.up && o.fence.of(x.id) == nil {
 			waitNs = graceNs
 		}
 	}
@@ -87,7 +83,7 @@ func (o *Owner) workingDisks(x *disk) raid.DiskSet {
 // delaysWrites reports whether x is failing, and writes have waited long enough for it, beyond the
 // latency of the other disks. A disk that was recently dropped for that gets no time.
 func (o *Owner) delaysWrites(x *disk) bool {
-	if x.health(o.now).Verdict == raid.DiskWorking || rule.Off("SLOW_DELAYS") {
+	if x.health(o.now).Verdict == raid.DiskWorking {
 		return false
 	}
 	again := x.away.tooSlow && !x.away.steady(o.now)
@@ -101,7 +97,7 @@ func (o *Owner) delaysWrites(x *disk) bool {
 
 // avoids reports whether x is persistently slow, and the volume has redundancy even without it.
 func (o *Owner) avoids(x *disk) bool {
-	if !x.health(o.now).Persistent || rule.Off("SLOW_AVOIDED") {
+	if !x.health(o.now).Persistent {
 		return false
 	}
 	rest := o.workingDisks(x)
@@ -114,7 +110,7 @@ func (o *Owner) barred(x *disk) bool {
 	h := x.health(o.now)
 	// A persistently slow disk may never pass its probation, and is better than no redundancy.
 	tolerable := h.Persistent && h.Verdict != raid.DiskHung && !x.away.tooSlow
-	unproven := h.Probation && !tolerable && !rule.Off("PROBATION")
+	unproven := h.Probation && !tolerable
 	return o.suspendedNs == 0 && (unproven || o.avoids(x))
 }
 

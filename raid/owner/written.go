@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // writtenTable says which regions of an extent may hold data. The disks report the writes that were
@@ -61,7 +60,7 @@ func (o *Owner) writtenTable(ext uint32) *writtenTable {
 		o.written = append(o.written, t)
 	}
 	t.usedNs = o.now
-	committed := len(o.queue.open) == 0 || o.queue.open[0] > t.order || rule.Off("WRITTEN_INFLIGHT")
+	committed := len(o.queue.open) == 0 || o.queue.open[0] > t.order
 	if committed && !t.knows(ext) && t.due(o.now, ext) {
 		o.askRegions(&t.regionTable, ext)
 	}
@@ -93,7 +92,7 @@ func (t *writtenTable) expired(nowNs int64) bool { return nowNs-t.usedNs > writt
 
 // mark notes a write that has been admitted.
 func (l *writtenTables) mark(nowNs int64, spans []raid.Span) {
-	if len(*l) == 0 || rule.Off("WRITTEN_LATER") {
+	if len(*l) == 0 {
 		return
 	}
 	*l = slices.DeleteFunc(*l, func(t *writtenTable) bool { return t.expired(nowNs) })

@@ -27,7 +27,6 @@ import (
 	"clade/cluster/core/events"
 	"clade/cluster/poll"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 const (
@@ -149,7 +148,7 @@ func (a *Agent) start(id, queue string, job func() (claimed bool)) {
 			busy++
 		}
 	}
-	if (a.running[id] != "" || busy >= membership.MaxRunsPerRepository) && !rule.Off("B1") {
+	if a.running[id] != "" || busy >= membership.MaxRunsPerRepository {
 		return
 	}
 	a.running[id] = queue

@@ -14,7 +14,6 @@ import (
 	"clade/cluster/backup/blocks"
 	"clade/cluster/poll"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // errQueued ends a backup whose lane is full. The cluster offers it again later.
@@ -85,7 +84,7 @@ func (x *run) inspect(ctx context.Context, r *repository, begin *membership.Back
 	ctx, cancel := context.WithTimeout(ctx, membership.ClaimLifeMs*time.Millisecond)
 	defer cancel()
 	err := x.repository.CheckSeries(ctx, x.Series.ID, x.Series.Number, x.Series.Committed)
-	begin.Diverged = errors.Is(err, backup.ErrDiverged) && !rule.Off("B8")
+	begin.Diverged = errors.Is(err, backup.ErrDiverged)
 	if err == nil && x.Series.Committed != "" && r.lacksID() {
 		begin.RepositoryID, err = x.repository.ID(ctx)
 	}

@@ -13,7 +13,6 @@ import (
 	"clade/cluster/core/volref"
 	"clade/cluster/poll"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // addresses assigns slots. Hosts mount volumes by address, so a volume never gets the address of
@@ -39,7 +38,7 @@ func newAddresses(status *report.Status, h history) *addresses {
 		}
 	}
 	for _, v := range h.holders {
-		if slot, ok := a.originalSlot(h.address(v), v); ok && !rule.Off("RESTORE_ADDRESS") {
+		if slot, ok := a.originalSlot(h.address(v), v); ok {
 			a.reserved[slot] = v
 		}
 	}

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/backup"
 	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // Unless the user chooses its access, a restored volume admits only hosts that the original has
@@ -19,9 +18,6 @@ func (p *Plan) accessChosen() bool { return p.Chosen.Access != "" || len(p.Chose
 // admitted returns whether a volume may be open to all hosts, or else the hosts that it may admit.
 func (p *Plan) admitted(m *Member) (open bool, attachments []backup.Attachment) {
 	then, last := m.source.Settings, p.history.volumes[m.source.Serial]
-	if rule.Off("RESTORE_ACCESS") {
-		last = then
-	}
 	switch {
 	case then.Masked || last.Masked: // the mask may have excluded attached hosts
 		return false, nil

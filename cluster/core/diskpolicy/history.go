@@ -7,7 +7,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // LastUse is what a disk's metadata backup tells about the node that has written it.
@@ -34,7 +33,7 @@ func LastUseOf(backups [][]byte) LastUse {
 
 // datedBy reports whether the state's history can date a disk.
 func (u LastUse) datedBy(s *membership.State) bool {
-	return u.Cluster == s.ID() && len(u.History.Marks) > 0 && !rule.Off("HISTORY_DISK")
+	return u.Cluster == s.ID() && len(u.History.Marks) > 0
 }
 
 // ahead reports whether the state lacks something that has happened to a disk. The node will either
@@ -51,7 +50,7 @@ func (u LastUse) diverges(s *membership.State) bool {
 // using older data. The disk of a removed node that has returned from an image stops nothing.
 func (p *Policy) refuseOtherHistory(s *membership.State, d *Disk) {
 	used := d.LastUse.History
-	clusterWentBack := s.History().SurelyWentBack(used) && !rule.Off("HISTORY_DISK_NEWER")
+	clusterWentBack := s.History().SurelyWentBack(used)
 	keep := refusal.Command("recover", "--keep-history", "--disk", d.Path)
 	discard := refusal.Command("disk", "add", d.Path, "--force")
 	if clusterWentBack || d.LastUse.Node == p.opt.Node {

@@ -19,7 +19,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 	"clade/store"
 )
 
@@ -262,7 +261,7 @@ func (p *Policy) Opened(now int64, s *membership.State, d *Disk, t *Trouble) {
 		p.reject(now, d, Refused, probeAgainNs, t)
 	case t != nil:
 		p.reject(now, d, Refused, openAgainNs, t)
-	case !p.mine(s, d) && !rule.Off("LATE_DISK"):
+	case !p.mine(s, d):
 		// It was detached meanwhile, or another disk has taken its number and gets its requests.
 		p.order(Order{Disk: d, Do: Close})
 		p.probe(now, d, false)

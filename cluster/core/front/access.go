@@ -5,7 +5,6 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // access is a volume's membership.Access in the form that each request is checked against.
@@ -41,8 +40,8 @@ func (a *access) admits(h Host) bool { return a.admitted == nil || a.admitted[h]
 
 // attached reports whether operators let a host use the volume. A replica has no hosts.
 func (v *Volume) attached(h Host) bool {
-	replica := v.Map.Replica() && !rule.Off("REPLICA_HOSTS")
-	return (v.access.admits(h) && !replica) || rule.Off("DETACHED")
+	replica := v.Map.Replica()
+	return v.access.admits(h) && !replica
 }
 
 // unmasked reports whether the AoE mask and reservation allow a host. Both list MACs, so they
@@ -75,7 +74,7 @@ func writersOf(r *membership.Reservation) writers {
 // conflicts reports whether the reservation excludes a request. A flush counts as a write. So does
 // a search for data, with which a discard begins.
 func (w *writers) conflicts(r *Request) bool {
-	return w.hosts != nil && !w.hosts[r.Host] && (r.Op != OpRead || w.excludesReads) && !rule.Off("N18_CONFLICT")
+	return w.hosts != nil && !w.hosts[r.Host] && (r.Op != OpRead || w.excludesReads)
 }
 
 // audience returns the addresses to which the volume is announced. all says that it may be
@@ -123,7 +122,7 @@ func (v *Volume) Fenced(fr *Front) bool {
 	for i := range fr.tokens.rows {
 		t := &fr.tokens.rows[i]
 		if t.v == v && t.Op == OpWrite && !v.access.admits(t.Host) {
-			return rule.Off("DETACH_INFLIGHT")
+			return false
 		}
 	}
 	return true

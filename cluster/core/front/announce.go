@@ -1,9 +1,6 @@
 package front
 
-import (
-	"clade/aoe"
-	"clade/raid/rule"
-)
+import "clade/aoe"
 
 // announced is how a volume's serving MACs are made known on the SAN.
 type announced struct {
@@ -140,9 +137,6 @@ func AnnounceSoon(fr *Front, v *Volume) {
 // not answer a request that is yet to be sent.
 func announcement(v *Volume, self, dst aoe.MAC) []byte {
 	f := aoe.AppendBeacon(nil, self, dst, &v.target.Identity, &v.target.Control)
-	if rule.Off("ANNOUNCE_TAG") {
-		clear(f[20:aoe.HeaderBytes])
-	}
 	return f
 }
 

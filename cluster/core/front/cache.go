@@ -3,7 +3,6 @@ package front
 import (
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // The volumes that a node owns share its cache. Those that are in use get most of it, so that idle
@@ -58,7 +57,7 @@ func (c *cacheShares) divide(fr *Front) {
 	}
 	*c = cacheShares{sharedNs: fr.now, users: users}
 	idle := fr.cfg.CacheBytes / max(len(owned), 1)
-	if users > 0 && !rule.Off("CACHE_USERS") {
+	if users > 0 {
 		idle /= idleFraction
 	}
 	for _, v := range owned {

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // client is a host that uses the volume of a slot, or did.
@@ -216,7 +215,7 @@ func (t *Clients) asked(v *Volume, r *aoe.Request, nowNs int64) (tell bool) {
 	if r.Command == aoe.CommandConfig || !ok || a.Command != aoe.ATAIdentify {
 		return false
 	}
-	if len(r.Frame) > askFrameMin && !rule.Off("ASKED") {
+	if len(r.Frame) > askFrameMin {
 		return false
 	}
 	// A row for an unknown host too: a node that was away may return with an older view of it.
@@ -270,7 +269,7 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
 		kept := t.complete && c.use.Open() && c.ioNs == 0
 		// The room that a volume is rewound to may have been down when the host opened it.
-		rewinding := c.use.Open() && v != nil && len(v.Conf.Data.RewindTo) > 0 && !rule.Off("REWIND_HOSTS")
+		rewinding := c.use.Open() && v != nil && len(v.Conf.Data.RewindTo) > 0
 		served := v != nil && v.Owner != nil && c.ioNs != 0
 		mine := previous || kept || rewinding || served
 		return (turned && c.reportedNs != nowNs) || (mine && nowNs-c.reportedNs >= clientTellNs)
@@ -420,5 +419,5 @@ func (t *Clients) open(v *Volume) (out []string) {
 // is reports whether what a host has opened is this volume as it is now: not a previous one of its
 // slot, nor this one before a rollback.
 func (v *Volume) is(u wire.ClientUse) bool {
-	return u.Vol == v.ID && (u.Rollbacks >= v.Conf.Rollbacks() || rule.Off("ROLLBACK_CACHES"))
+	return u.Vol == v.ID && u.Rollbacks >= v.Conf.Rollbacks()
 }

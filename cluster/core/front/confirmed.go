@@ -5,7 +5,6 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/hostio"
-	"clade/raid/rule"
 )
 
 // A paused machine, whose clock has stopped too, trusts its lease for a while although another node
@@ -20,14 +19,14 @@ import (
 func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	const failure = 15
 	switch {
-	case !v.Conf.Strict || rule.Off("REFUSE_UNASKED"):
+	case !v.Conf.Strict:
 		return false
 	case r.Command != aoe.CommandATA:
 		return r.Command == aoe.CommandMask || r.Command == aoe.CommandReserve
 	}
 	a, _ := aoe.ParseATA(reply)
 	beyond := a.Command == aoe.StatusError && a.Feature == aoe.ErrRegNotFound
-	return reply[failure] == aoe.ErrorReserved || (beyond && !rule.Off("BEYOND_UNASKED"))
+	return reply[failure] == aoe.ErrorReserved || beyond
 }
 
 // confirm keeps a token's answer until the disks have confirmed the epoch. If they do not, it is

@@ -3,8 +3,6 @@ package front
 import (
 	"bytes"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // doubt is how the volumes here follow the lease: whether they answer, and what waits while it is
@@ -106,7 +104,7 @@ func (fr *Front) Mute() {
 // running, so their requests and proposals have to be sent.
 func (fr *Front) FollowLease() (valid, changed bool) {
 	d := &fr.doubt
-	valid = fr.lease.Valid(fr.now) || rule.Off("READ_ANY_OWNER")
+	valid = fr.lease.Valid(fr.now)
 	if fr.InDoubt() {
 		return valid, false
 	}

@@ -5,7 +5,6 @@ import (
 
 	"clade/aoe"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // exports ties exported snapshots to their volume. An exported snapshot is a Volume to initiators,
@@ -33,9 +32,7 @@ func exportConf(mv *membership.Volume, x *membership.Export) *membership.Volume 
 	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // it uses its volume's extents
 	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity,
 		Strict: mv.Strict, Access: mv.Access}
-	if !rule.Off("SHOWN_MASK") {
-		c.Control.Mask = mv.Control.Mask
-	}
+	c.Control.Mask = mv.Control.Mask
 	return c
 }
 

@@ -4,7 +4,6 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/hostio"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // frameHandle is the reply handle of an AoE request: the frames that wait for its answer.
@@ -70,8 +69,6 @@ func (fr *Front) answerFrames(t *token, outcome hostio.Status, data [][]byte) {
 			return
 		}
 		status, errReg = aoe.StatusError, errorRegisters[outcome]
-	case t.Op == OpWrite && rule.Off("L11") && fr.now-t.admittedNs > IntakeAgeNs:
-		return
 	case t.Op == OpRead || t.Op == OpFind:
 		payload = fr.tx.payload(data)
 	}
@@ -111,7 +108,7 @@ func writtenBy(h *raid.ReqHeader) (off uint64, bytes int) {
 // received its Prepare shortly before, at atNs. So the initiator need not wait for its time-out
 // (A.4.12).
 func (fr *Front) Forwarded(v *Volume, f raid.RolledForward, atNs int64) {
-	if (int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs && !rule.Off("C31_LATE")) || int(f.Req.Path) >= len(v.macs) {
+	if int64(f.Req.AgeUs)*1000+fr.now-atNs > IntakeAgeNs || int(f.Req.Path) >= len(v.macs) {
 		return
 	}
 	fr.Stats.RolledForward++

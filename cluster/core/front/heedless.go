@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/aoe"
-	"clade/raid/rule"
 )
 
 // errorBlindHosts recognises hosts that take every answer to a read or write for success: those
@@ -64,7 +63,7 @@ func (h *errorBlindHosts) asked(r *aoe.Request, nowNs int64) {
 
 // has reports whether a host is such a one.
 func (h *errorBlindHosts) has(mac aoe.MAC, nowNs int64) bool {
-	return !rule.Off("HEEDLESS") && slices.ContainsFunc(h.hosts,
+	return slices.ContainsFunc(h.hosts,
 		func(s seeker) bool { return s.mac == mac && s.sure && nowNs-s.atNs < heedlessGoneNs })
 }
 

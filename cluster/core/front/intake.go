@@ -5,7 +5,6 @@ import (
 	"clade/cluster/core/sanpaths"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // earlyFrame is a frame that waits for the takeover to end.
@@ -91,7 +90,7 @@ func FromOwnHost(own []aoe.MAC, f *SANFrame) bool {
 }
 
 func isOwnPort(own []aoe.MAC, path int, mac aoe.MAC) bool {
-	return !rule.Off("OWN_HOST") && path >= 0 && path < len(own) && own[path] == mac
+	return path >= 0 && path < len(own) && own[path] == mac
 }
 
 // frameFor hands a frame to a volume if it is addressed to it and the volume is owned here. v may
@@ -113,7 +112,7 @@ func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
 // them, and later ones after them (A.4.12, B: C31).
 func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 	switch {
-	case f.RxNs < v.FreeNs && !rule.Off("C31"):
+	case f.RxNs < v.FreeNs:
 		fr.Stats.DropOld++
 		return
 	case v.announcements.activeNs == 0:
@@ -250,7 +249,7 @@ func (fr *Front) Open(v *Volume) bool {
 // openIntake begins to admit frames when the owner first does, and the volume's placement is backed
 // up. Frames that were kept and are still young come first, in the order of their arrival.
 func (fr *Front) openIntake(v *Volume) {
-	if v.opened || !v.Owner.Admitting() || (v.placed.index != 0 && !rule.Off("UNPLACED")) {
+	if v.opened || !v.Owner.Admitting() || v.placed.index != 0 {
 		return
 	}
 	v.opened = true

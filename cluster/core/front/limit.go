@@ -6,7 +6,6 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // A volume's limit holds requests back before they are admitted. To the owner they have not arrived
@@ -197,7 +196,7 @@ func (l *limiter) hold(nowNs int64, r *Request) {
 func (l *limiter) take(fr *Front, v *Volume, r *Request) {
 	switch {
 	case r.framed() && fr.repeatsUnderLimit(v, r), fr.adopts(v, r):
-	case (len(l.held) == 0 || rule.Off("LIMIT_OVERTAKES")) && l.dueNs() <= fr.now && l.window.free(0):
+	case len(l.held) == 0 && l.dueNs() <= fr.now && l.window.free(0):
 		l.spend(fr.now, v, r)
 		fr.admit(v, r, r.rxNs)
 	case l.bytes >= heldBytesMax || v.overQuota(r, l.each[r.Host], l.bytes >= heldBytesMax/2):

@@ -1,10 +1,6 @@
 package front
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // An NVMe command cannot wait for longer than its deadline. It is then withdrawn, and its host
 // retries it. At the end of a long queue, the retry would be overdue again, perhaps forever.
@@ -23,7 +19,7 @@ type reservation struct {
 }
 
 func (l *limiter) reserve(nowNs int64, h *heldRequest) {
-	if h.framed() || h.Continues || rule.Off("LIMIT_POSITION") {
+	if h.framed() || h.Continues {
 		return
 	}
 	if len(l.reserved) == reservationsMax {
@@ -56,7 +52,7 @@ func (l *limiter) position(h *heldRequest) int {
 		return at
 	}
 	for i, x := range slices.Backward(l.held) {
-		if h.mustFollow(&x.Request) && !rule.Off("LIMIT_OVERLAP") {
+		if h.mustFollow(&x.Request) {
 			break
 		}
 		if x.rankNs > h.rankNs {

@@ -6,7 +6,6 @@ import (
 	"clade/aoe"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Every disk holds a backup (a "copy") of the cluster metadata, from which clade recover restores a
@@ -46,7 +45,7 @@ func (c *Copies) suffice(w backupWait) bool {
 			racks++
 		}
 	}
-	return c.have(w.index, w.fail) && (racks >= min(w.fail+1, len(c.Racks), 2) || rule.Off("P14_BACKUPS"))
+	return c.have(w.index, w.fail) && racks >= min(w.fail+1, len(c.Racks), 2)
 }
 
 // Know reports whether the state up to index is backed up on fail+1 disks, or on all that take
@@ -110,7 +109,7 @@ func (c *Copies) lateNs() int64 {
 // After calls then once the state up to index is backed up on fail+1 disks. It may do so
 // immediately.
 func (c *Copies) After(nowNs int64, index uint64, fail int, then func()) {
-	if w := c.wait(nowNs, index, fail); !c.over(nowNs, w) && !rule.Off("UNCOPIED") {
+	if w := c.wait(nowNs, index, fail); !c.over(nowNs, w) {
 		c.waits = append(c.waits, copyAnswer{w, then})
 		return
 	}
@@ -164,22 +163,22 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
 	}
 	fr.followReservation(v, &now.Access, first)
 	v.limiter.follow(now.Limit)
-	if !first && now.Rollbacks() != v.Conf.Rollbacks() && !rule.Off("LIMIT_ROLLBACK") {
+	if !first && now.Rollbacks() != v.Conf.Rollbacks() {
 		v.limiter.clear(fr) // these writes were meant for what the volume had before
 	}
 	// The waiting writes of a fenced host must not run, even if it is admitted again.
 	v.limiter.drop(fr, func(r *Request) bool {
-		if v.writers.conflicts(r) && !rule.Off("N18_LIMITER") {
+		if v.writers.conflicts(r) {
 			return true
 		}
-		return (!v.access.admits(r.Host) || !v.unmasked(r.Host)) && !rule.Off("LIMIT_FENCE")
+		return !v.access.admits(r.Host) || !v.unmasked(r.Host)
 	})
 }
 
 // BackedUpBytes returns the size that hosts may be told: that before a growth, until the metadata
 // backups contain the growth.
 func (v *Volume) BackedUpBytes() uint64 {
-	if v.placed.index != 0 && !rule.Off("N9_PLACED") {
+	if v.placed.index != 0 {
 		return v.backedUpBytes
 	}
 	return v.Conf.SizeBytes()
@@ -187,7 +186,7 @@ func (v *Volume) BackedUpBytes() uint64 {
 
 // settled reports whether initiators may be shown the volume's settings: they are backed up.
 func (fr *Front) settled(v *Volume) bool {
-	if v.settings.index != 0 && (fr.Copies.over(fr.now, v.settings) || rule.Off("SHOWN_EARLY")) {
+	if v.settings.index != 0 && fr.Copies.over(fr.now, v.settings) {
 		v.settings = backupWait{}
 	}
 	return v.settings.index == 0

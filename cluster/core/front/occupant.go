@@ -1,9 +1,6 @@
 package front
 
-import (
-	"clade/aoe"
-	"clade/raid/rule"
-)
+import "clade/aoe"
 
 // tellOccupant answers aoe.CommandOccupant. Every node answers, because a deleted volume has no
 // owner. The host fails its I/O if no answer names its volume, so a node stays silent unless it
@@ -20,7 +17,7 @@ func tellOccupant(fr *Front, r *aoe.Request, f *SANFrame) {
 		return
 	}
 	knows := fr.lease.Valid(fr.now) && c.use.Vol < fr.Known.NextVolume
-	if !knows && !rule.Off("OCCUPANT_UNSURE") {
+	if !knows {
 		return
 	}
 	serial := ""

@@ -1,10 +1,6 @@
 package front
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // A write whose NVMe command has timed out is still executed. Executing its retry as well would
 // double the load of saturated disks, and break up a stream. So the retry takes over the admitted
@@ -19,9 +15,6 @@ type orphan struct {
 // noteOrphan notes that a host may retry an admitted write that is slow.
 func (fr *Front) noteOrphan(v *Volume, handle uint64) {
 	l := &v.limiter
-	if rule.Off("RETRY_ADOPTS") {
-		return
-	}
 	for i := range fr.tokens.rows {
 		t := &fr.tokens.rows[i]
 		if t.v != v || t.framed() || t.Handle != handle {
@@ -60,7 +53,7 @@ func (fr *Front) contested(t *token) bool {
 	for i := range fr.tokens.rows {
 		other := &fr.tokens.rows[i]
 		follows := other != t && other.v == t.v && other.admission.atNs >= t.admission.atNs
-		if follows && other.Op == OpWrite && other.overlaps(&t.Request) && !rule.Off("RETRY_ORDER") {
+		if follows && other.Op == OpWrite && other.overlaps(&t.Request) {
 			return true
 		}
 	}

@@ -6,7 +6,6 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/wire"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // handoff is the planned transfer of a volume to its next owner. Initiators know nothing of it,
@@ -123,10 +122,10 @@ func (fr *Front) takeForwarded(v *Volume) (out []earlyFrame) {
 	}
 	for _, e := range v.handoff.frames {
 		from, to := fr.written(v, &e)
-		skippedEpoch := v.handoff.epoch+1 != v.Epoch && !rule.Off("PASS_LATE")
+		skippedEpoch := v.handoff.epoch+1 != v.Epoch
 		expired := fr.now-e.rxNs > IntakeAgeNs
 		overlaps := slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to })
-		if skippedEpoch || expired || (overlaps && !rule.Off("PASS_UNSURE")) {
+		if skippedEpoch || expired || overlaps {
 			fr.Stats.DropOld++
 			continue
 		}

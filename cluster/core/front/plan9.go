@@ -7,7 +7,6 @@ import (
 
 	"clade/aoe"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // strays keeps the driver of Plan 9 and 9front from writing to the wrong place. After losing many
@@ -114,7 +113,7 @@ func (s *strays) stray(v *Volume, r *Request, nowNs int64) bool {
 			if w.sum != now.sum {
 				s.met(now.src, nowNs)
 			}
-			return w.sum != now.sum && !rule.Off("STRAYS")
+			return w.sum != now.sum
 		}
 		if w.ns < oldest.ns {
 			oldest = w

@@ -8,7 +8,6 @@ import (
 	"sort"
 
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // A node may have thousands of volumes, of which few are busy. So a turn visits only the volumes on
@@ -110,7 +109,7 @@ func (s *Schedule) Yield() {
 
 // noteTakeover prolongs or resumes a recent Yield, because more takeovers may follow.
 func (s *Schedule) noteTakeover() {
-	if s.fr.now < s.yieldLimitNs && !rule.Off("YIELD_TAKEOVERS") {
+	if s.fr.now < s.yieldLimitNs {
 		s.yieldsToNs = max(s.yieldsToNs, s.fr.now+takeoverGapNs)
 	}
 }
@@ -164,7 +163,7 @@ func (s *Schedule) makeReady(v *Volume) {
 	s.stopTimer(v)
 	v.scheduled.ready = true
 	s.ready = slices.Insert(s.ready, s.after(v.ID), v)
-	if v.Map != nil && !rule.Off("WAKE_CLOCK") {
+	if v.Map != nil {
 		v.Map.Blocks.Resume(s.fr.now)
 	}
 }
@@ -226,7 +225,7 @@ func (s *Schedule) targets() iter.Seq[*Volume] {
 // Tick makes the volumes ready whose timers have expired.
 func (s *Schedule) Tick() {
 	s.tickedNs, s.ticked = s.fr.now, true
-	for len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now && !rule.Off("WAKE_TIMER") {
+	for len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now {
 		v := s.timers[0]
 		if s.hasSpace() || s.fr.InUse(v.ID) {
 			s.makeReady(v)

@@ -8,7 +8,6 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/sanpaths"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Initiators repeat unanswered requests, each time under a new tag. When a slow disk has delayed a
@@ -96,7 +95,7 @@ func (fr *Front) repeatsUnderLimit(v *Volume, r *Request) bool {
 		return true
 	}
 	h := v.limiter.newest[r.repeatKey()]
-	if h == nil || fr.now-h.firstNs < repeatNs || !bytes.Equal(h.Data, r.Data) || rule.Off("LIMIT_REPEATS") {
+	if h == nil || fr.now-h.firstNs < repeatNs || !bytes.Equal(h.Data, r.Data) {
 		return false
 	}
 	return !overtakes(h) && fr.merge(v, &h.Request, r)

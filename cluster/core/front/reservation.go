@@ -7,7 +7,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/backoff"
-	"clade/raid/rule"
 )
 
 // The owner executes a volume's NVMe reservation commands one at a time. Raft decides a change, and
@@ -60,7 +59,7 @@ func (q *reservationQueue) nextNs() int64 {
 // withdraw drops a command that has not begun. A proposal cannot be taken back.
 func (q *reservationQueue) withdraw(fr *Front, handle uint64) bool {
 	i := slices.IndexFunc(q.calls, func(c *reservationCall) bool { return c.request.Handle == handle })
-	if i < 0 || (q.calls[i].stage != stageQueued && !rule.Off("N19_UNDECIDED")) {
+	if i < 0 || q.calls[i].stage != stageQueued {
 		return false
 	}
 	q.drop(fr, i)
@@ -151,7 +150,7 @@ func (c *reservationCall) begin(fr *Front, v *Volume) {
 		v.reservations.drop(fr, 0)
 	case !c.reports():
 		c.stage = stageDecide
-	case v.reservations.settled != c.command.Previous && !rule.Off("N19_UNSETTLED"):
+	case v.reservations.settled != c.command.Previous:
 		c.stage = stageDrain // the last change was interrupted, or made by another owner
 	default:
 		c.stage = stageConfirm
@@ -172,9 +171,6 @@ func (c *reservationCall) decide(fr *Front, v *Volume) {
 
 func (c *reservationCall) drain(fr *Front, v *Volume) {
 	c.stage = stageBackUp
-	if rule.Off("N18_DRAIN") {
-		return
-	}
 	if v.Map != nil {
 		v.Map.Origin.DropWaiting()
 	}
@@ -183,9 +179,6 @@ func (c *reservationCall) drain(fr *Front, v *Volume) {
 
 func (c *reservationCall) backUp(fr *Front, v *Volume) {
 	c.stage = stageConfirm
-	if rule.Off("N18_BACKUPS") {
-		return
-	}
 	c.dueNs = never
 	fr.Copies.After(fr.now, v.Conf.Access.Decision.Index, v.Conf.Data.Layout.M, func() { c.dueNs = fr.now })
 }
@@ -194,7 +187,7 @@ func (c *reservationCall) backUp(fr *Front, v *Volume) {
 // For a change, Raft has confirmed the epoch.
 func (c *reservationCall) confirm(fr *Front, v *Volume) {
 	c.stage = stageAnswer
-	if c.reports() && v.Conf.Strict && !rule.Off("N19_STRICT") {
+	if c.reports() && v.Conf.Strict {
 		v.Owner.Confirm(fr.now, c.awaitToken(fr, v))
 	}
 }

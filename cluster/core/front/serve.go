@@ -3,7 +3,6 @@ package front
 import (
 	"clade/cluster/core/hostio"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // token is an admitted request that has not ended yet.
@@ -88,7 +87,7 @@ func (v *Volume) overQuota(r *Request, queued int, crowded bool) bool {
 // accept takes a valid request of a permitted host. From here on, all protocols share one path.
 func (fr *Front) accept(v *Volume, r *Request) {
 	switch discarding := fr.Known.Discarding; {
-	case r.framed() && discarding != nil && discarding(v.ID, r.Offset, r.Bytes) && !rule.Off("N5_FRAMES"):
+	case r.framed() && discarding != nil && discarding(v.ID, r.Offset, r.Bytes):
 		fr.drop(r, &fr.Stats.DropClosed) // the rest of the discard would erase a write
 	case v.limiter.on():
 		v.limiter.take(fr, v, r)
@@ -178,7 +177,7 @@ func (fr *Front) finish(v *Volume, c raid.Completion) {
 		status = t.refusal
 	}
 	switch {
-	case failed && v.Conf.Strict && v.Serving() && !rule.Off("FAIL_UNASKED"):
+	case failed && v.Conf.Strict && v.Serving():
 		counted := answer{v: v, counted: t.Op, rxNs: t.admittedNs}
 		counted.observe(fr.now, &fr.Latencies)
 		fr.confirmFailure(v, &t.Request, status)

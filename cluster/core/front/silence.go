@@ -4,7 +4,6 @@ import (
 	"slices"
 
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // quietNs is how long after a host's last request a volume is still announced.
@@ -21,8 +20,7 @@ func (v *Volume) silent(at *membership.Addresses, clients *Clients, nowNs int64)
 	}
 	recent := func(ns int64) bool { return ns != 0 && nowNs-ns < quietNs }
 	mayUse := func(c client) bool { return c.use.Open() || recent(c.ioNs) }
-	return (!recent(v.announcements.wantedNs) && !slices.ContainsFunc(clients.slots.get(v.Conf.Slot).rows, mayUse)) ||
-		rule.Off("SILENT_OPEN")
+	return !recent(v.announcements.wantedNs) && !slices.ContainsFunc(clients.slots.get(v.Conf.Slot).rows, mayUse)
 }
 
 // breakSilence lets a volume be announced for quietNs, because switches may still send its frames
@@ -30,7 +28,7 @@ func (v *Volume) silent(at *membership.Addresses, clients *Clients, nowNs int64)
 // device would hang. This node cannot know when previous owners last sent from the MACs, so only
 // a volume from which no host was ever detached stays silent: no host has a device for it.
 func (t *announced) breakSilence(access *membership.Access, nowNs int64) {
-	if access.ShutOut != 0 && !rule.Off("SILENT_MOVED") {
+	if access.ShutOut != 0 {
 		t.wantedNs = nowNs
 	}
 }

@@ -55,7 +55,7 @@ func (fr *Front) addressedVolume(id raid.VolumeID, epoch raid.Epoch, r *Request)
 // drops a reservation command that waits for its turn.
 func (fr *Front) Withdraw(id raid.VolumeID, handle uint64) (data []byte, withdrawn bool) {
 	i, found := fr.index(id)
-	if !found || rule.Off("N5_LIMITER") {
+	if !found {
 		return nil, false
 	}
 	fr.noteOrphan(fr.vols[i], handle)
@@ -161,7 +161,7 @@ func (fr *Front) setData(r *hostio.Result, parts [][]byte, length int) {
 // in doubt.
 func (t *txQueue) copyBorrowed() {
 	for i := range t.staged {
-		if x := &t.staged[i]; x.Borrowed != nil && !rule.Off("BORROWED_DOUBT") {
+		if x := &t.staged[i]; x.Borrowed != nil {
 			x.Data, x.Borrowed = bytes.Join(x.Borrowed, nil), nil
 		}
 	}

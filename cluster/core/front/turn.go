@@ -3,7 +3,6 @@ package front
 import (
 	"clade/cluster/core/hostio"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // TxFrame is a frame to send: Header and the slices of Payload, gathered.
@@ -46,7 +45,7 @@ func (fr *Front) Turn(nowNs int64, out []TxFrame) []TxFrame {
 	if doubtful {
 		fr.tx.answers = fr.doubt.withhold(fr.tx.answers)
 	}
-	valid := fr.lease.Valid(fr.now) || rule.Off("READ_ANY_OWNER")
+	valid := fr.lease.Valid(fr.now)
 	if !doubtful {
 		fr.releaseResults(nowNs, valid)
 	}

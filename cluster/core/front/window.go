@@ -1,10 +1,6 @@
 package front
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // An NVMe command fails after 10 s, and its host repeats it. But an admitted request cannot be
 // withdrawn, so behind a longer queue the disks would only execute commands that have already
@@ -67,7 +63,7 @@ func (l *limiter) ended(nowNs int64, t *token) {
 		w.orphans = slices.DeleteFunc(w.orphans, func(o orphan) bool { return o.handle == t.Handle })
 	}
 	switch tookNs := nowNs - t.admission.atNs; {
-	case tookNs > windowShrinkNs && !t.framed() && t.v.shown.of == nil && !rule.Off("WINDOW"):
+	case tookNs > windowShrinkNs && !t.framed() && t.v.shown.of == nil:
 		w.quick = 0
 		meanwhile := w.ended - t.admission.ended
 		if size := max(int(meanwhile*windowGoalNs/tookNs), windowMin); w.size == 0 || size < w.size {
@@ -88,12 +84,12 @@ func (l *limiter) ended(nowNs int64, t *token) {
 // review ends the window if the admitted requests may not complete. A suspended volume then drops
 // its writes, and continues to serve reads.
 func (w *window) review(nowNs int64, v *Volume) {
-	if w.size > 0 && (nowNs-w.endedNs > windowLifeNs || v.Owner.Suspended()) && !rule.Off("WINDOW_STUCK") {
+	if w.size > 0 && (nowNs-w.endedNs > windowLifeNs || v.Owner.Suspended()) {
 		w.size = 0
 	}
 }
 
 // tooLate reports whether a request should be retried by its host instead of being admitted.
 func (w *window) tooLate(nowNs int64, h *heldRequest) bool {
-	return w.size > 0 && !h.framed() && nowNs-h.firstNs > windowWaitMaxNs && !rule.Off("WINDOW_LATE")
+	return w.size > 0 && !h.framed() && nowNs-h.firstNs > windowWaitMaxNs
 }

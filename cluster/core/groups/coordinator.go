@@ -9,7 +9,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const (
@@ -124,7 +123,7 @@ func (c *Coordinator) Start(now Now, id uint64, q Request, dryRun bool) {
 	x := c.newCall(id, q)
 	sets := now.State.Groups.Sets
 	switch i := slices.IndexFunc(sets, func(s *membership.Set) bool { return s.Request == id }); {
-	case i >= 0 && !rule.Off("SET_ONCE"): // an earlier leader has executed it
+	case i >= 0: // an earlier leader has executed it
 		x.end(sets[i], nil)
 	case q.Op == Take:
 		startTake(x)
@@ -193,7 +192,7 @@ func (c *Coordinator) Take() Effects {
 
 // abortAbandoned removes the rows that no call is taking, such as those of earlier leaders (G7).
 func (c *Coordinator) abortAbandoned() {
-	if c.now.Ns < c.sweepNs || rule.Off("G7_ABANDONED") {
+	if c.now.Ns < c.sweepNs {
 		return
 	}
 	for _, set := range c.now.State.Groups.Taking {

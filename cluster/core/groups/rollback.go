@@ -7,7 +7,6 @@ import (
 
 	"clade/membership"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // UndoPrefix begins the name of the set in which a rollback keeps the previous contents.
@@ -62,7 +61,7 @@ func (r *rollback) check() {
 		return
 	}
 	switch silent, err := r.ask(); {
-	case err != nil && !rule.Off("G12"):
+	case err != nil:
 		r.end(nil, err)
 	case silent == nil && r.dryRun:
 		r.end(nil, nil)
@@ -103,7 +102,7 @@ func (r *rollback) decided() bool {
 		undo = g.Rollback.Undo
 	}
 	if undo == nil {
-		finished := g != nil && slices.Contains(g.RolledBack, r.id) && !rule.Off("G12_ONCE")
+		finished := g != nil && slices.Contains(g.RolledBack, r.id)
 		if finished {
 			r.end(nil, nil)
 		}

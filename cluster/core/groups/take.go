@@ -8,7 +8,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const (
@@ -81,7 +80,7 @@ func (t *take) begin() {
 // adopt ends the call if an earlier leader's commit has taken its set.
 func (t *take) adopt() bool {
 	set := t.c.now.State.Groups.SetNamed(t.request.Group, t.request.Name)
-	if set.Request != t.id || t.id == 0 || rule.Off("SET_ONCE") {
+	if set.Request != t.id || t.id == 0 {
 		return false
 	}
 	t.end(set, nil)
@@ -101,7 +100,7 @@ func (t *take) prepare() {
 	switch silent, err := t.ask(); {
 	case err != nil:
 		t.abort(err, false)
-	case silent == nil, rule.Off("G8") && t.c.now.Ns > t.phaseNs:
+	case silent == nil:
 		t.enter(Cut, t.cut)
 	case t.impatient():
 		t.abort(t.notReady(silent), false)
@@ -110,8 +109,7 @@ func (t *take) prepare() {
 
 // cut waits until all members hold their writes. Only then is any released (G1).
 func (t *take) cut() {
-	answered := slices.ContainsFunc(t.members, func(m member) bool { return m.report != nil })
-	if t.await(answerNs) || (rule.Off("G1") && t.order.Step == Cut && answered) {
+	if t.await(answerNs) {
 		t.lifeNs = t.waitNs + callLifeNs + sealNs
 		t.enter(Release, t.seal)
 	}
@@ -155,7 +153,7 @@ func (t *take) await(limitNs int64) bool {
 func (t *take) ownerChanged() bool {
 	s := t.c.now.State
 	for _, m := range t.members {
-		if v := s.Volume(m.vol); v == nil || (v.Data.Epoch != m.epoch && !rule.Off("G4")) {
+		if v := s.Volume(m.vol); v == nil || v.Data.Epoch != m.epoch {
 			t.abort(fmt.Errorf("volume %s moved to another owner meanwhile", s.VolumeName(m.vol)), true)
 			return true
 		}

@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // maxSent is the number of heartbeats that a holder remembers: at the usual rate, all that can
@@ -162,9 +161,6 @@ func (h *Holder) endOf(s *sentHeartbeat) int64 {
 // no longer count (B: C6).
 func (h *Holder) SetVoters(v membership.Voters) {
 	h.voters = v.Clone()
-	if rule.Off("KEEP_OLD_LEASE") {
-		return
-	}
 	h.compute()
 }
 
@@ -189,9 +185,6 @@ func (h *Holder) Slewed(percent int64) {
 // clock was set, or the lease clock has stopped. Earlier heartbeats no longer grant a lease, and
 // the next one should be sent immediately. Ack compares the clocks when the replies arrive.
 func (h *Holder) ClockJumped(nowNs int64) {
-	if rule.Off("TRUST_CLOCK") {
-		return
-	}
 	if h.Valid(nowNs) {
 		h.doubtEnd = min(h.leaseEnd, nowNs+doubtNs)
 	}

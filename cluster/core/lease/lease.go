@@ -20,7 +20,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 const (
@@ -101,7 +100,7 @@ func (l *Lease) Step(nowNs int64, s *membership.State) (ask *membership.NodeBoot
 		return nil, 0
 	}
 	row := s.Node(l.node)
-	if row == nil || (b.final && !rule.Off("STOP_FINAL")) {
+	if row == nil || b.final {
 		return nil, 0
 	}
 	proof := row.Held && !b.proven && b.proof == row.Term

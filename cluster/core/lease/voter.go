@@ -6,7 +6,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Lease times (A.2).
@@ -72,12 +71,6 @@ func NewVoter(nowNs int64, opt VoterOptions, revoked []Revoked) *Voter {
 	opt.PromiseNs = cmp.Or(opt.PromiseNs, DefaultPromiseNs)
 	opt.MaxPromiseNs = max(cmp.Or(opt.MaxPromiseNs, MaxPromiseNs), opt.PromiseNs)
 	v := &Voter{opt: opt, silence: nowNs + opt.MaxPromiseNs}
-	if rule.Off("FORGET_PROMISE") {
-		v.silence = nowNs
-	}
-	if rule.Off("FORGET_REVOKE") {
-		revoked = nil
-	}
 	for _, r := range revoked { // may exceed the limit of row; ForgetFormer shrinks the table
 		i, ok := v.index(r.Node)
 		if !ok {
@@ -139,7 +132,7 @@ const (
 // Woke records that this process was paused. Heartbeats may be waiting to be read, and if the whole
 // machine was paused, they have yet to be sent.
 func (v *Voter) Woke(nowNs int64) {
-	if (v.wokeNs == 0 || nowNs-v.wokeNs >= wokeEveryNs) && !rule.Off("WAKE_REVOKES") {
+	if v.wokeNs == 0 || nowNs-v.wokeNs >= wokeEveryNs {
 		v.wokeNs, v.silence = nowNs, max(v.silence, nowNs+wokeListenNs)
 	}
 }
@@ -161,9 +154,6 @@ func (v *Voter) Heartbeat(nowNs int64, hb Heartbeat) (HeartbeatAck, bool) {
 	if hb.NeedNs > 0 {
 		ack.PromiseNs = min(ack.PromiseNs, hb.NeedNs)
 	}
-	if rule.Off("SHORTEN_PROMISE") {
-		r.until = 0
-	}
 	r.until = max(r.until, nowNs+ack.PromiseNs/100*(100+v.slew))
 	return ack, true
 }
@@ -184,10 +174,6 @@ func (v *Voter) Revoke(nowNs int64, q RevokeRequest) (reply RevokeReply, ok bool
 	}
 	if until := max(r.until, v.silence); nowNs < until {
 		reply.RemainingNs = until - nowNs
-		return reply, true, nil
-	}
-	if rule.Off("NOT_BINDING") {
-		reply.Yes = true
 		return reply, true, nil
 	}
 	v.nextID++

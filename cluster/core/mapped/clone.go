@@ -12,7 +12,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // sourcePrefix begins the names of the temporary snapshots from which live volumes are cloned.
@@ -80,7 +79,7 @@ func (c cloneCall) start() {
 func (c cloneCall) answered(have []blockmap.Snapshot) bool {
 	for _, v := range c.node.Known.State.Volumes {
 		o := v.Origin
-		if o == nil || o.Parent != c.v.ID || o.Request != c.request || rule.Off("PARENT_ONCE") {
+		if o == nil || o.Parent != c.v.ID || o.Request != c.request {
 			continue
 		}
 		source := blockmap.Snapshot{ID: o.Snapshot, Name: o.Name, Size: o.SizeBytes} // a flatten may have freed it

@@ -1,9 +1,6 @@
 package mapped
 
-import (
-	"clade/raid/owner"
-	"clade/raid/rule"
-)
+import "clade/raid/owner"
 
 // stepBlocks is what a step of a deletion or a sweep counts in the node's throttle.
 const stepBlocks = 128
@@ -13,7 +10,7 @@ func (v *Volume) beginStep(job owner.Job) (end func(nowNs int64), ok bool) {
 	m := v.Map
 	awaited := m.short() || v.node.now < m.reclaim.awaitedUntilNs
 	loadsTable := !m.upkeep.known // the first step of an epoch does, and all upkeep waits for that
-	if (job == owner.ReclaimJob && awaited) || loadsTable || rule.Off("DELETE_PAUSE") {
+	if (job == owner.ReclaimJob && awaited) || loadsTable {
 		return func(int64) {}, true
 	}
 	return v.node.Scheduler.BeginStep(v.node.now, job, stepBlocks)
@@ -27,7 +24,7 @@ func (v *Volume) continueDeletion() {
 		u.endDeletionStep(v.node.now)
 		u.endDeletionStep = nil
 	}
-	if k.Advanced() && k.Deleting() && !v.front.HandingOff() && !v.Owner.Crowded() && !rule.Off("DELETE_PACE") {
+	if k.Advanced() && k.Deleting() && !v.front.HandingOff() && !v.Owner.Crowded() {
 		v.deletionStep()
 	}
 }

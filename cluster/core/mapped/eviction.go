@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // An eviction is the deletion of a snapshot for lack of space. The next one waits until its blocks
@@ -68,7 +67,7 @@ func (m *Map) Evicting() bool {
 func (m *Map) beginEviction(s *blockmap.Snapshot, benefit Benefit, ofSet bool) {
 	have, _ := m.Blocks.Snapshots.Have()
 	m.v.eviction = Eviction{Snapshot: *s, Benefit: benefit, Space: m.Blocks.Space(), Pending: have.Deletions,
-		AtNs: m.v.node.now, unconfirmed: ofSet && !rule.Off("EVICT_CONFIRMED")}
+		AtNs: m.v.node.now, unconfirmed: ofSet}
 	m.reportSoon()
 }
 
@@ -90,9 +89,6 @@ func (m *Map) evictScheduled(s *blockmap.Snapshot, benefit Benefit, needy string
 	}
 	log(fmt.Sprintf("deleting scheduled group snapshot %q: %s is running out of space", groups.SetName(set), needy))
 	var command membership.Body = &membership.SetDelete{Set: set.ID}
-	if rule.Off("G11") {
-		command = &membership.SetLose{Set: set.ID, Vol: m.v.ID}
-	}
 	m.v.node.Wants.Commands = append(m.v.node.Wants.Commands, command)
 }
 

@@ -1,7 +1,5 @@
 package mapped
 
-import "clade/raid/rule"
-
 // callLifeNs is how long a call outlives the last repetition of its request: it must not take
 // effect long after its operator has stopped waiting.
 const callLifeNs = 2 * second
@@ -10,7 +8,7 @@ const callLifeNs = 2 * second
 // because a new one would take as long again. Any other call expires, and its successor repeats the
 // proposal that may have been lost.
 func (c *snapshotCall) repeated() {
-	if c.next == nil && !rule.Off("SLOW_STEP") {
+	if c.next == nil {
 		c.untilNs = c.node.now + callLifeNs
 	}
 }

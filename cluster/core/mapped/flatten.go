@@ -6,7 +6,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // Flattener makes a clone's map follow the replicated state: it copies the inherited blocks while
@@ -65,7 +64,7 @@ func (f *Flattener) Unfinished() bool { return f.copying() || f.copied() > 0 }
 // pool to hosts, so it never makes the volume short of space, which would delete snapshots.
 func (f *Flattener) starved() bool {
 	r := f.v.Map.Blocks.Space()
-	return f.copying() && !f.copiesNone && r.Free < r.Pool/10+flattenMargin && !rule.Off("FLATTEN_RESERVE")
+	return f.copying() && !f.copiesNone && r.Free < r.Pool/10+flattenMargin
 }
 
 // poolWant adds a flatten's needs to what the pool wants anyway.
@@ -89,7 +88,7 @@ func (f *Flattener) step() {
 	switch {
 	case o == nil || !known || f.node.now < f.retryNs || v.front.HandingOff():
 	case p.Done >= p.Blocks && !o.Pins():
-	case f.committed || (p.Done >= p.Blocks && rule.Off("FLATTENED_EARLY")):
+	case f.committed:
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
 	case p.Done >= p.Blocks: // a step that has nothing to copy confirms that the last one has committed
 		if f.jobs == 0 {
@@ -141,12 +140,12 @@ func (f *Flattener) mayDiscard() bool {
 	o := &f.v.Map.Origin
 	r := o.report()
 	readable := r != nil && o.answeredNs != 0 && !r.Missing && !r.Silent && !r.Unreadable
-	return (readable && f.cond.AncestorsHealthy) || rule.Off("CANCEL_HEALTHY")
+	return readable && f.cond.AncestorsHealthy
 }
 
 // expendable reports whether the volume holds copied blocks that can give way to hosts' writes.
 func (f *Flattener) expendable() bool {
-	return f.v.Conf.Origin.Pins() && f.copied() > 0 && f.mayDiscard() && !rule.Off("FLATTEN_YIELDS")
+	return f.v.Conf.Origin.Pins() && f.copied() > 0 && f.mayDiscard()
 }
 
 // giveWay cancels the flatten for lack of space. log gets the reason.

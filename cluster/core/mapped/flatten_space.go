@@ -6,7 +6,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // censusPatienceNs is how long a request counts the data that a flatten would copy. What it has by
@@ -98,7 +97,7 @@ func thinBase(s *membership.State, v *membership.Volume) bool {
 func flattenFits(copyBytes, usedBytes, spaceBytes uint64) error {
 	need := copyBytes + (copyBytes+usedBytes)/9 + flattenMargin*raid.BlockBytes
 	available := spaceBytes - min(usedBytes, spaceBytes)
-	if copyBytes == 0 || need <= available || rule.Off("FLATTEN_FITS") {
+	if copyBytes == 0 || need <= available {
 		return nil
 	}
 	return fmt.Errorf("%w: a flatten needs at least %d MiB, and only %d MiB is available for it; "+

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // No snapshot is deleted for lack of space until a walk of the block map has shown what that gains.
@@ -41,9 +40,9 @@ func (m *Map) ownBenefit(list []blockmap.Snapshot) (b Benefit, known bool) {
 	space := m.Blocks.Space()
 	worthwhile := max(space.Pool/100, fullBlocks)
 	b.Blocks, known = m.freedBy(list, worthwhile)
-	b.Unblocks = m.full() && m.Blocks.Snapshots.Unblocks(generations(list)) && !rule.Off("RELIEF_UNBLOCKS")
+	b.Unblocks = m.full() && m.Blocks.Snapshots.Unblocks(generations(list))
 	resumes := m.full() && space.Free+b.Blocks >= fullBlocks
-	b.helps = b.Blocks >= worthwhile || resumes || b.Unblocks || rule.Off("RELIEF_GAIN")
+	b.helps = b.Blocks >= worthwhile || resumes || b.Unblocks
 	return b, known
 }
 
@@ -158,7 +157,7 @@ func (x *measurement) bytes(h *holding) uint64 {
 // reports whether a count is running.
 func (m *Map) Measure() bool {
 	x, node := &m.reclaim.measured, m.v.node
-	if !m.admits || m.upkeep.deleting || len(m.upkeep.have.Snapshots) == 0 || rule.Off("HOLDERS_MEASURED") {
+	if !m.admits || m.upkeep.deleting || len(m.upkeep.have.Snapshots) == 0 {
 		return false
 	}
 	if x.counting || node.now < x.lookNs {

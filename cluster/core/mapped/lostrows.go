@@ -1,9 +1,6 @@
 package mapped
 
-import (
-	"clade/raid/blockmap"
-	"clade/raid/rule"
-)
+import "clade/raid/blockmap"
 
 // rowRepair restores the lost rows that scrubbing finds in a volume's free space.
 type rowRepair struct {
@@ -20,7 +17,7 @@ func (r *rowRepair) idle() bool { return len(r.list.Rows) == 0 && !r.list.Zeroed
 
 // step passes the owner's findings to the map, and then has the remaining lost rows counted.
 func (r *rowRepair) step(v *Volume) {
-	if r.busy || rule.Off("ZERO_LOST_ROWS") {
+	if r.busy {
 		return
 	}
 	if len(r.list.Rows) == 0 {

@@ -11,7 +11,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // Member is the part of a volume's owner in groups and their sets, for one epoch. This file obeys
@@ -119,12 +118,12 @@ func (g *Member) prepare(row *membership.Set) error {
 func (g *Member) tooFullForBackup(row *membership.Set) bool {
 	m := g.v.Map
 	series := g.state().Backups.SeriesOfSet(row.Name)
-	return series != nil && series.Evicted && (m.tight() || m.reclaim.othersTight) && !rule.Off("B16_WAIT")
+	return series != nil && series.Evicted && (m.tight() || m.reclaim.othersTight)
 }
 
 // takeCut takes the snapshot and begins the hold, once for each set (G5).
 func (g *Member) takeCut(row *membership.Set) (err error) {
-	if g.cut.set == row.ID && !rule.Off("G5") {
+	if g.cut.set == row.ID {
 		return g.cut.err
 	}
 	if !g.working() {
@@ -162,7 +161,7 @@ func (g *Member) release(from raid.NodeID, order groups.Order) {
 // (G6).
 func (g *Member) reportSeal() {
 	c := &g.cut
-	if c.leader == 0 || (!c.sealed && c.err == nil && !rule.Off("G6")) {
+	if c.leader == 0 || (!c.sealed && c.err == nil) {
 		return
 	}
 	r := c.release.Answer(g.explain(c.err))

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/groups"
 	"clade/membership"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // memberRollback is a volume's progress in a rollback of its group.
@@ -76,7 +75,7 @@ func (g *Member) rollBack() {
 	}
 	switch {
 	case node.now < r.againNs || !slices.Contains(decision.Pending, g.v.ID):
-	case !node.Backups.Know(r.index, g.v.Conf.Data.Layout.M) && !rule.Off("G13_UNCOPIED"):
+	case !node.Backups.Know(r.index, g.v.Conf.Data.Layout.M):
 		// A cluster that was recovered without the decision would serve a half-restored group.
 		r.againNs, node.Wants.Copies = node.now+proposeAgainNs/10, true
 	case r.done:

@@ -9,7 +9,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // ofSet marks a snapshot that lives only as long as its set, or as something else pins it.
@@ -19,7 +18,7 @@ const ofSet = blockmap.Temporary | blockmap.Grouped
 func (g *Member) start() {
 	g.blocks().Keeps = func(s *blockmap.Snapshot) bool {
 		unsavedUndo := s.Flags&(ofSet|blockmap.Undo) == ofSet|blockmap.Undo && g.rollback.unsaved != 0
-		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || (unsavedUndo && !rule.Off("G13_UNDO"))
+		return g.state().Keeps(g.v.ID, s.ID) || g.orphaned(s) || unsavedUndo
 	}
 	g.rollback.unsaved = g.node.Known.State.Applied
 	g.unverified = g.node.Groups.inheritedBy(g.v.ID)
@@ -53,7 +52,6 @@ func (g *Member) listed(r blockmap.Result) blockmap.Result {
 			s.Flags = s.Flags&^blockmap.Temporary | blockmap.Scheduled
 		case set != nil:
 			s.Flags &^= blockmap.Temporary
-		case rule.Off("G6_HIDDEN"):
 		case s.Flags&blockmap.Pinned == 0, g.state().Keeps(g.v.ID, s.ID):
 			continue
 		}
@@ -141,7 +139,7 @@ func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Re
 	byGroup := map[membership.GroupID][]blockmap.Snapshot{}
 	for _, s := range have.Snapshots {
 		set := g.state().SetWith(g.v.ID, s.ID)
-		if g.ofBackup(s) && !rule.Off("B16") {
+		if g.ofBackup(s) {
 			kinds[s.Gen] = wire.HoldPoints
 		}
 		if set != nil && s.Flags&blockmap.Scheduled != 0 && g.node.Groups.expendable(set) {

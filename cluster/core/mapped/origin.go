@@ -5,7 +5,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // Origin connects the map of a clone to the owner of its parent. The map decides what to fetch,
@@ -62,7 +61,7 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 		o.unreadableNs = o.node.now
 	}
 	out := blockmap.Reply{Fetch: blockmap.Fetch{From: r.From, To: r.To, Ranges: r.Ranges}, Data: r.Data, Next: r.Next,
-		Lost: r.Outcome != wire.FetchOK && !rule.Off("FETCH_ZEROS")}
+		Lost: r.Outcome != wire.FetchOK}
 	switch {
 	case r.Ranges:
 		for _, s := range r.Allocated {
@@ -124,7 +123,7 @@ func (o *Origin) report() *wire.CloneReport {
 // DropWaiting drops the requests that wait for the parent, because a fence waits for them and the
 // parent may never answer. Hosts that are still admitted send theirs again.
 func (o *Origin) DropWaiting() {
-	if o.v.Conf.Origin != nil && !rule.Off("FETCH_FENCE") {
+	if o.v.Conf.Origin != nil {
 		o.v.Map.Blocks.Clone.DropWaiting()
 		o.v.Map.wake()
 	}
@@ -143,7 +142,7 @@ func (v *Volume) FollowFamily(was *membership.Volume) {
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
 		v.Map.Origin.DropWaiting()
 	}
-	if !now.Data.Active || (was.Data.Active && was.Data.Epoch == now.Data.Epoch) || rule.Off("FETCH_RESEND") {
+	if !now.Data.Active || (was.Data.Active && was.Data.Epoch == now.Data.Epoch) {
 		return
 	}
 	for _, c := range v.node.clones.of(v.node.Known.State, v.ID) {

@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // FetchServer reads a volume's snapshots for the owners of its clones. It takes no write and no
@@ -47,7 +46,7 @@ type FetchOut struct {
 
 // Take queues a fetch, unless it repeats an open one or the clone's queue is full.
 func (s *FetchServer) Take(from raid.NodeID, f wire.Fetch) {
-	forLaterOwner := f.Epoch > s.v.Epoch && !rule.Off("FETCH_EPOCH")
+	forLaterOwner := f.Epoch > s.v.Epoch
 	badRange := !f.Ranges && (f.To < f.From || f.To-f.From > blockmap.FetchBlocksMax)
 	if forLaterOwner || badRange || f.Snapshot == [16]byte{} {
 		return
@@ -58,7 +57,7 @@ func (s *FetchServer) Take(from raid.NodeID, f wire.Fetch) {
 	}
 	q := s.queues[i]
 	q.node = from
-	if !q.open[f] && (len(q.open) < fetchesMax || rule.Off("FETCH_BOUND")) {
+	if !q.open[f] && len(q.open) < fetchesMax {
 		q.open[f], q.waiting = true, append(q.waiting, f)
 		s.v.Map.wake()
 	}

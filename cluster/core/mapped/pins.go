@@ -7,7 +7,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // pins tells a volume's map which snapshots must not be deleted: those that the replicated state
@@ -45,9 +44,7 @@ func (m *Map) UpdatePins() { m.pins.update() }
 // update passes the current pins to the map.
 func (p *pins) update() {
 	k := p.node.Known
-	p.proposals = slices.DeleteFunc(p.proposals, func(x proposal) bool {
-		return x.id < k.NextVolume || (rule.Off("HOLD_EXPIRES") && p.node.now-x.sentNs > 30*second)
-	})
+	p.proposals = slices.DeleteFunc(p.proposals, func(x proposal) bool { return x.id < k.NextVolume })
 	p.sources = slices.DeleteFunc(p.sources, func(x cloneSource) bool { return x.call.over })
 	p.clones = membership.ClonesOf(p.node.clones.of(k.State, p.v.ID), p.v.ID)
 	var ids [][16]byte
@@ -55,14 +52,10 @@ func (p *pins) update() {
 		ids = append(ids, p.v.Conf.Exports[i].Snapshot)
 	}
 	for _, c := range p.clones {
-		if !rule.Off("PARENT_PIN") {
-			ids = append(ids, c.Origin.Snapshot)
-		}
+		ids = append(ids, c.Origin.Snapshot)
 	}
 	for _, x := range p.proposals {
-		if !rule.Off("HOLD_PROPOSED") {
-			ids = append(ids, x.snapshot)
-		}
+		ids = append(ids, x.snapshot)
 	}
 	for _, x := range p.sources {
 		ids = append(ids, x.snapshot)
@@ -88,7 +81,7 @@ func (p *pins) step() {
 	p.update()
 	for i := range p.proposals {
 		x := &p.proposals[i]
-		if p.node.now-x.sentNs < proposalPatienceNs || rule.Off("HOLD_EXPIRES") {
+		if p.node.now-x.sentNs < proposalPatienceNs {
 			continue
 		}
 		command := x.command
@@ -105,15 +98,12 @@ func (p *pins) refusal(s *blockmap.Snapshot) error {
 		return err
 	}
 	p.update()
-	if rule.Off("PARENT_PIN") {
-		return nil
-	}
 	if err := p.clones.Of(s.ID).Refusal("snapshot " + strconv.Quote(s.Name)); err != nil {
 		return err
 	}
 	undecided := func(x proposal) bool {
 		_, export := x.command.(*membership.ExportSnapshot)
-		return x.snapshot == s.ID && !export && !rule.Off("HOLD_PROPOSED")
+		return x.snapshot == s.ID && !export
 	}
 	if slices.ContainsFunc(p.proposals, undecided) {
 		return blockmap.ErrBusy

@@ -8,7 +8,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // reclaiming is one volume's part in freeing space when the disks are full. The node decides whose
@@ -53,7 +52,7 @@ func (m *Map) Receiving() bool { return m.upkeep.have.Copying.Unfinished() }
 // Short reports whether the volume needs space for hosts' writes and cannot grow. A copy is
 // optional work, which never causes a deletion, even after it has completed.
 func (m *Map) Short() bool {
-	if !m.short() || rule.Off("COPY_OPTIONAL") {
+	if !m.short() {
 		return m.short()
 	}
 	unchanged := slices.ContainsFunc(m.upkeep.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Same })
@@ -95,7 +94,7 @@ func (v *Volume) Relieve(log func(string)) {
 	m := v.Map
 	have, ok := m.idleForReclaim()
 	nowMs := v.node.nowMs()
-	if !ok || nowMs == 0 || rule.Off("RELIEF") {
+	if !ok || nowMs == 0 {
 		return
 	}
 	list := holdings(v, &have, nowMs)
@@ -206,7 +205,7 @@ func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 	}
 	gains := func(freed uint64) bool {
 		parts := v.partsNeededAfter(freed)
-		if (parts < len(v.Conf.Pool.Parts) && need.Helps(parts)) || (freed > 0 && rule.Off("RECLAIM_GAIN")) {
+		if parts < len(v.Conf.Pool.Parts) && need.Helps(parts) {
 			return true
 		}
 		r.declinedNs[step] = v.node.now
@@ -240,7 +239,7 @@ func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 		if !known || !gains(freed) {
 			return
 		}
-		if v.partsNeededAfter(freed) == v.partsNeededAfter(0) && !rule.Off("RECLAIM_GAIN") {
+		if v.partsNeededAfter(freed) == v.partsNeededAfter(0) {
 			delete(r.declinedNs, wire.ReclaimUnused) // these parts can be returned without a deletion
 			return
 		}

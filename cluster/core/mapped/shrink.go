@@ -9,7 +9,6 @@ import (
 	"clade/raid"
 	"clade/raid/backoff"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // shrinking is how an owner returns the space that its volume's pool does not need
@@ -70,7 +69,7 @@ func (v *Volume) pinnedParts() int { return max(v.Map.shrink.blocked.parts, 1) }
 func (v *Volume) partsNeeded() int {
 	use := v.Map.poolUse()
 	use.FreeBytes -= min(use.FreeBytes, v.keptWorkspace())
-	if v.Map.Flatten.copying() || rule.Off("SHRINK_BORROWED") { // a flatten needs a reserve beyond the volume's size
+	if v.Map.Flatten.copying() { // a flatten needs a reserve beyond the volume's size
 		use.Unbounded, use.Borrowed = true, false
 	}
 	return v.Conf.PartsNeeded(use)
@@ -97,7 +96,7 @@ func (v *Volume) shrinkStep() {
 			b.parts = 0
 		}
 		switch parts := v.partsNeeded(); {
-		case parts == len(c.Pool.Parts) || !c.MayShrink(), m.upkeep.deleting && rule.Off("SHRINK_DELETING"):
+		case parts == len(c.Pool.Parts) || !c.MayShrink():
 			s.sinceMs = 0
 		case s.sinceMs == 0 || nowMs < s.sinceMs:
 			s.sinceMs = nowMs
@@ -119,7 +118,7 @@ func (v *Volume) shrinkStep() {
 			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkEmpty)
 		}
 	case membership.ShrinkEmpty:
-		if v.node.Backups.Know(c.Pool.Shrink.Index, c.Data.Layout.M) || rule.Off("SHRINK_UNCOPIED") {
+		if v.node.Backups.Know(c.Pool.Shrink.Index, c.Data.Layout.M) {
 			v.proposeShrink(c.Pool.Shrink.Parts, membership.ShrinkKnown)
 		} else {
 			v.node.Wants.Copies = true

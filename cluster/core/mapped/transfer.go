@@ -13,7 +13,6 @@ import (
 	"clade/raid"
 	"clade/raid/blockmap"
 	"clade/raid/blockmap/transfer"
-	"clade/raid/rule"
 )
 
 // transferIOBytes is the most that one read or write of a step has. A write has to fit into one
@@ -253,7 +252,7 @@ func (p *pieceCall) ended() {
 		return
 	}
 	out := &wire.TransferReply{Data: p.read}
-	if p.again && !rule.Off("PIECE_DROPPED") {
+	if p.again {
 		out = &wire.TransferReply{Again: true}
 	}
 	p.end(&wire.SnapshotReply{Transfer: out}, nil)

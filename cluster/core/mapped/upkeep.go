@@ -8,7 +8,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // upkeep is the background work of a mapped volume's owner: it frees the blocks of deleted
@@ -209,7 +208,7 @@ type PoolWant struct {
 func (v *Volume) PoolWant() PoolWant {
 	m, p := v.Map, v.Conf.Pool
 	r := m.Blocks.Space()
-	if v.damaged() && m.full() && !rule.Off("DAMAGED_GROWS") { // its free space and snapshots may be unknown
+	if v.damaged() && m.full() { // its free space and snapshots may be unknown
 		return PoolWant{MostMiB: membership.UnboundedMiB, Urgent: true}
 	}
 	if !r.Known || !m.upkeep.known {

@@ -5,7 +5,6 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/owner"
-	"clade/raid/rule"
 )
 
 // Volume is the storage behind one volume: its owner and, if it has one, the block map in front of
@@ -81,8 +80,8 @@ func (v *Volume) Serving() bool {
 // indefinitely, so that does not stop requests for a snapshot.
 func (v *Volume) Admitting(read, ofSnapshot bool) bool {
 	if m := v.Map; m != nil {
-		fenced := m.closed > 0 && !rule.Off("ROLLBACK_OPEN")
-		groupFenced := m.Member.rollback.closed && !ofSnapshot && !rule.Off("G13")
+		fenced := m.closed > 0
+		groupFenced := m.Member.rollback.closed && !ofSnapshot
 		if fenced || groupFenced || m.crowded() {
 			return false
 		}
@@ -97,7 +96,7 @@ func (v *Volume) Admitting(read, ofSnapshot bool) bool {
 // a thin volume as other data does.
 func (v *Volume) Write(io *raid.IO, allocate bool) {
 	defer v.Owner.Guard().Contain()
-	if v.ReadOnly() && !rule.Off("STOPPED_WRITES") {
+	if v.ReadOnly() {
 		v.refuseWrite(io.Token)
 		return
 	}
@@ -134,7 +133,7 @@ func (v *Volume) Read(io *raid.IO) {
 
 // Barrier ends a token when every write that was admitted before has committed, or was dropped.
 func (v *Volume) Barrier(token uint64) {
-	if v.Map == nil || rule.Off("MAP_BARRIER") {
+	if v.Map == nil {
 		v.Owner.Barrier(v.node.now, token)
 		return
 	}
@@ -154,7 +153,7 @@ func (v *Volume) WaitsWith(token uint64, data []byte) bool {
 // DropQueued drops every request that is in no batch yet.
 func (v *Volume) DropQueued() {
 	defer v.Owner.Guard().Contain()
-	if v.Map != nil && !rule.Off("MAP_KEEPS") {
+	if v.Map != nil {
 		v.Map.Blocks.Drop()
 	}
 	v.Owner.DropQueued(v.node.now)

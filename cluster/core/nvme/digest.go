@@ -4,8 +4,6 @@ import (
 	"bufio"
 	"hash/crc32"
 	"io"
-
-	"clade/raid/rule"
 )
 
 // Digests says which CRC-32C checksums the PDUs of a connection carry. A Sealer adds them, and a
@@ -155,7 +153,7 @@ func (r *Reader) unseal(common [HeaderBytes]byte, headerBytes int) ([]byte, [Hea
 		return nil, common, err
 	}
 	header := sealed[:headerBytes]
-	if afterHeader > 0 && !rule.Off("HEADER_DIGEST") {
+	if afterHeader > 0 {
 		if received := le.Uint32(sealed[headerBytes:]); received != digest(header) {
 			return header, common, &Fault{FaultHeaderDigest, received}
 		}
@@ -189,7 +187,7 @@ func (r *Reader) Data(b []byte) error {
 		return err
 	}
 	_, _ = r.In.Discard(digestBytes) // they are in the buffer
-	if le.Uint32(received) != digest(b) && !rule.Off("DATA_DIGEST") {
+	if le.Uint32(received) != digest(b) {
 		return DamagedInTransit
 	}
 	return nil

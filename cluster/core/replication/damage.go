@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // unreadableRetryMs is how long an unreadable point stays, unless the interval is shorter or an
@@ -17,8 +16,8 @@ func offersUnreadable(l *blockmap.Link) bool { return l.Offered != none && l.Off
 // be found (R23).
 func (c *Call) unreadable() error {
 	l := &c.edit.Link
-	offered := c.Point == l.Offered && !rule.Off("REPL_UNREADABLE")
-	base := c.Point == l.Base && !rule.Off("REPL_BASE_LOST")
+	offered := c.Point == l.Offered
+	base := c.Point == l.Base
 	if l.ID == c.Link && (offered || base) {
 		l.Unreadable = c.Point
 	}
@@ -37,7 +36,7 @@ func (c *Call) verdict() error {
 	if l.Role != Replica || l.ID != c.Link {
 		return nil
 	}
-	if mine := c.view(); c.Point != none && !mine.names(c.Point) && !rule.Off("REPL_LATE_VERDICT") {
+	if mine := c.view(); c.Point != none && !mine.names(c.Point) {
 		return nil // a resync may have repaired the replica since that point
 	}
 	l.Damaged = c.Damaged && l.Current != none
@@ -73,5 +72,5 @@ func CommonPoint(a, b *View) (Point, error) {
 // Shows reports whether the other side of a link may learn the hashes of a snapshot: only of the
 // link's own points (R1).
 func (v *View) Shows(link, point ID) bool {
-	return v.shares(link) && ((v.names(point) && !v.Resync) || rule.Off("REPL_HASH_POINTS"))
+	return v.shares(link) && v.names(point) && !v.Resync
 }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // Group is the local side of a replicated group. Each member keeps its own link, and nothing about
@@ -72,7 +70,7 @@ func whole(views []View) bool {
 		original = len(views)
 	}
 	return original > 0 && every(views, func(v *View) bool {
-		return v.Group != none && v.Group == views[0].Group && (v.Members == original || rule.Off("G22"))
+		return v.Group != none && v.Group == views[0].Group && v.Members == original
 	})
 }
 
@@ -146,7 +144,7 @@ func (g *Group) run(step func([]View) error) error {
 		switch {
 		case err != nil:
 			return err
-		case !mixed(views) || rule.Off("G17_FINISH"):
+		case !mixed(views):
 			err = step(views)
 		case g.DryRun:
 			err = g.finish(views)
@@ -194,7 +192,7 @@ func (g *Group) Tend(views []View) (acted bool, err error) {
 func due(views []View) bool {
 	voted := func(vote Vote) bool { return some(views, func(v *View) bool { return v.Vote == vote }) }
 	switch {
-	case voted(blocked) && !rule.Off("G16_WAIT"):
+	case voted(blocked):
 		return false
 	case voted(missing), commonSet(views, func(v *View) ID { return v.Base.ID }) == none:
 		return true

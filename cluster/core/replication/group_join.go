@@ -3,8 +3,6 @@ package replication
 import (
 	"errors"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // A volume can be added to a group that is already replicated (G22). Its first, full transfer is of
@@ -20,7 +18,7 @@ var (
 // outsideSets reports whether the group takes and records its sets without a member.
 func outsideSets(v *View) bool {
 	hasNoPoint := v.Base.ID == none && v.Current == none
-	return v.Joining && (hasNoPoint || v.State == PeerGone) && !rule.Off("G22_WAIT")
+	return v.Joining && (hasNoPoint || v.State == PeerGone)
 }
 
 // only returns a part of the group, and its views.
@@ -44,7 +42,7 @@ func (g *Group) inSets(views []View) (*Group, []View) {
 // recording a set without it would release the only set that all members have.
 func (g *Group) confirmOutside(views []View) error {
 	for i, m := range g.Members {
-		if !outsideSets(&views[i]) || rule.Off("G22_STALE") {
+		if !outsideSets(&views[i]) {
 			continue
 		}
 		switch now, err := m.Owner(Request{Op: OpView}); {
@@ -66,7 +64,7 @@ func currentSet(views []View) ID {
 func (g *Group) checkAdded(views []View, op Op) error {
 	for i, v := range views {
 		switch {
-		case !v.Added || rule.Off("G22_DEMOTE"):
+		case !v.Added:
 		case v.State == PeerGone && views[0].State != PeerGone:
 			return g.memberError(i, ErrLeft)
 		case v.Role == Primary && (v.Joining || (op == OpDemote && v.Complete.ID == none)):
@@ -94,11 +92,6 @@ func (g *Group) removeStranded(views []View) error {
 		if !stranded(&views[i], &views[0]) || g.DryRun {
 			continue
 		}
-		if rule.Off("G22_CLOSED") && views[i].Current != none {
-			_, _ = g.send(views, i, Request{Op: OpAnnounce, Set: views[i].Current.Set()})
-			_, err := g.send(views, i, Request{Op: OpPromote, Force: true})
-			return err
-		}
 		if err := g.Members[i].Remove(); err != nil {
 			return err
 		}
@@ -113,7 +106,7 @@ func completeSets(sets [][]Listed, views []View) [][]Listed {
 	for i, v := range views {
 		lacks := func(set []Listed) bool { return set[i].ID == none }
 		end := len(sets)
-		for v.Added && end > 0 && (lacks(sets[end-1]) || rule.Off("G22_JOINED")) {
+		for v.Added && end > 0 && lacks(sets[end-1]) {
 			end--
 		}
 		sets = slices.Concat(slices.DeleteFunc(sets[:end], lacks), sets[end:])

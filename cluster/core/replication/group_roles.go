@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // Why a command for a group is refused.
@@ -58,9 +56,6 @@ func (g *Group) decision(first *View) (q Request, err error) {
 		return Request{Op: OpPromote, Force: true}, nil
 	}
 	set := first.Complete.ID.Set()
-	if rule.Off("G18") {
-		set = g.Nonce().Set()
-	}
 	q = Request{Op: OpResync, Force: true, Nonce: set}
 	if first.Demoted() {
 		q.Op = OpDemote
@@ -296,9 +291,6 @@ func (g *Group) Promote(ask AskAll) error {
 			return errDiverged
 		}
 		return g.promote(views, set, func() error {
-			if rule.Off("G19") {
-				return nil
-			}
 			return g.mayPromote(views, ask)
 		})
 	})

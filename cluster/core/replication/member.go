@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // This file has what the owner of one member of a replicated group decides. group.go has the
@@ -31,7 +30,7 @@ var groupOnly = []Op{OpSet, OpSync, OpDemote, OpResync, OpAnnounce, OpWithdraw, 
 // to the remaining members of a group that has lost one.
 func (c *Call) checkGroup() error {
 	l := &c.has.Link
-	alone := c.Group == none && (l.Stopped || rule.Off("G21"))
+	alone := c.Group == none && l.Stopped
 	if slices.Contains(groupOnly, c.Op) && c.Group != l.Group.ID && !alone {
 		return errMember
 	}
@@ -54,7 +53,7 @@ func (c *Call) vote(peer *View) Vote {
 	l := &c.edit.Link
 	base := find(c.has, l.Base)
 	switch {
-	case !c.mayTakePoint() && !rule.Off("G20"), c.pointDelayed():
+	case !c.mayTakePoint(), c.pointDelayed():
 		return blocked
 	case base == nil || peer.Current != l.Base:
 		return missing
@@ -106,7 +105,7 @@ func (c *Call) mark() error {
 		return nil
 	}
 	marked := blockmap.Snapshot{Gen: s.Gen, Flags: s.Flags | blockmap.Marked, ArrivedS: s.ArrivedS}
-	if like := c.Like; like != nil && s.Flags&blockmap.Received != 0 && like.Received && !rule.Off("G16_STAMP") {
+	if like := c.Like; like != nil && s.Flags&blockmap.Received != 0 && like.Received {
 		marked.ArrivedS, marked.Name = like.ArrivedS, c.sharedName()
 	}
 	c.edit.Reflag, c.edit.Link.Group.Joining = &marked, false

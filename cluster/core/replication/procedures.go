@@ -3,8 +3,6 @@ package replication
 import (
 	"errors"
 	"math"
-
-	"clade/raid/rule"
 )
 
 // The procedures put several requests into the order that the rules require. They block only in the
@@ -35,7 +33,7 @@ func (n *Newest) Admit(v *View, nowMs int64) bool {
 		*n = Newest{math.MaxUint64, nowMs}
 		return true
 	}
-	if v.Gen < n.gen && nowMs-n.atMs < overtakenMs && !rule.Off("REPL_OVERTAKEN") {
+	if v.Gen < n.gen && nowMs-n.atMs < overtakenMs {
 		return false
 	}
 	*n = Newest{v.Gen, nowMs}

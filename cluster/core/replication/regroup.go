@@ -1,9 +1,6 @@
 package replication
 
-import (
-	"clade/raid/blockmap"
-	"clade/raid/rule"
-)
+import "clade/raid/blockmap"
 
 // regroup is OpStart for a running link whose group has changed (G23). The link keeps its points.
 // It can enter a group only once, and the count of members only falls, so a late request undoes
@@ -14,7 +11,7 @@ func (c *Call) regroup() {
 	case l.Stopped || c.Group == none:
 	case !grouped(l):
 		c.enterGroup()
-	case l.Group.ID == c.Group && (c.Members < l.Group.Members || rule.Off("G23_LATE")):
+	case l.Group.ID == c.Group && c.Members < l.Group.Members:
 		l.Group.Members = c.Members
 		l.Gen++
 	}
@@ -24,7 +21,7 @@ func (c *Call) regroup() {
 // would otherwise delete them as the remains of incomplete sets.
 func (c *Call) enterGroup() {
 	for _, s := range c.has.Snapshots {
-		if s.Flags&(blockmap.Received|blockmap.Marked) == blockmap.Received && !rule.Off("G23_HISTORY") {
+		if s.Flags&(blockmap.Received|blockmap.Marked) == blockmap.Received {
 			c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: s.Flags | blockmap.Marked, ArrivedS: s.ArrivedS}
 			c.again = true
 			return
@@ -48,5 +45,5 @@ func (r Retention) Union(other Retention) Retention {
 // can be promoted, but their group could not.
 func MayGroup(views []View) bool {
 	steady := func(v *View) bool { return isReplica(v) && !v.Resync && !v.Promoting }
-	return every(views, steady) && (commonSet(views, current) != none || rule.Off("G23_EARLY"))
+	return every(views, steady) && commonSet(views, current) != none
 }

@@ -9,7 +9,6 @@ import (
 
 	"clade/raid/blockmap"
 	"clade/raid/blockmap/transfer"
-	"clade/raid/rule"
 )
 
 // Op says what a Request asks for.
@@ -272,7 +271,7 @@ func (c *Call) Done(has *blockmap.Result) *Reply {
 
 // current reports whether the volume has made no transition since the request was prepared (R8).
 func (c *Call) current() bool {
-	return c.Gen == c.has.Link.Gen || (c.Gen != 0 && rule.Off("REPL_GEN"))
+	return c.Gen == c.has.Link.Gen
 }
 
 // view describes the volume as it was before the planned change.
@@ -312,7 +311,7 @@ func (c *Call) spaceForPoint() bool {
 // pointDelayed reports whether a point has to wait for the previous one, or for deletions. Each
 // point costs a deletion, and a backlog of them would fill the disks.
 func (c *Call) pointDelayed() bool {
-	return (c.within(c.has.Link.LastMs, pointGapMs) && !rule.Off("REPL_RATE")) || c.has.Deletions >= deletionsMax
+	return c.within(c.has.Link.LastMs, pointGapMs) || c.has.Deletions >= deletionsMax
 }
 
 func (c *Call) setState(s State) { c.edit.Link.State = uint8(s) }
@@ -323,7 +322,7 @@ func (c *Call) observe() error {
 	if !mine.shares(c.Link) {
 		return nil
 	}
-	if mine.Promoting && !c.within(l.PromotingMs, announcementMs) && (!grouped(l) || rule.Off("G17_EXPIRY")) {
+	if mine.Promoting && !c.within(l.PromotingMs, announcementMs) && !grouped(l) {
 		return c.withdraw()
 	}
 	switch {

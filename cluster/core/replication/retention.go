@@ -1,9 +1,6 @@
 package replication
 
-import (
-	"clade/raid/blockmap"
-	"clade/raid/rule"
-)
+import "clade/raid/blockmap"
 
 const (
 	hourMs = 3600_000
@@ -20,7 +17,7 @@ const (
 func Surplus(has *blockmap.Result, nowMs int64) (gen uint32, ok bool) {
 	keep := has.Link.Keep
 	switch {
-	case has.Link.Role == Replica && grouped(&has.Link) && !rule.Off("G16_KEEP"):
+	case has.Link.Role == Replica && grouped(&has.Link):
 		return surplusOfMember(has)
 	case has.Link.Role == Replica:
 		return keep.SurplusPoint(has.Snapshots)
@@ -46,6 +43,5 @@ func Leftover(has *blockmap.Result) *blockmap.Snapshot {
 }
 
 func leftover(has *blockmap.Result, s *blockmap.Snapshot) bool {
-	return has.Link.Role != Replica && s.Flags&(blockmap.Received|blockmap.Pinned) == blockmap.Received &&
-		!rule.Off("REPL_LEFTOVER")
+	return has.Link.Role != Replica && s.Flags&(blockmap.Received|blockmap.Pinned) == blockmap.Received
 }

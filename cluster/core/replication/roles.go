@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // Why a promotion without force is refused.
@@ -44,7 +43,7 @@ func (c *Call) start() error {
 		return blockmap.ErrReplica
 	case l.Role == Primary:
 		return ErrLinked
-	case c.Role == Replica && !created && !rule.Off("REPL_START"):
+	case c.Role == Replica && !created:
 		return errors.New("the volume was not created as the replica of this link")
 	}
 	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs,
@@ -61,7 +60,7 @@ func (c *Call) stop() error {
 	}
 	stopped := blockmap.Link{ID: l.ID, Gen: l.Gen + 1, Stopped: true, Keep: l.Keep, PromotedMs: l.PromotedMs,
 		Group: l.Group}
-	if l.Role == Replica && !rule.Off("REPL_STOP") {
+	if l.Role == Replica {
 		stopped.Role, stopped.Damaged, stopped.Current, stopped.SyncedMs = Replica, l.Damaged, l.Current, l.SyncedMs
 		c.edit.Restore = incoming(c.has) != none
 	}
@@ -122,11 +121,7 @@ func (c *Call) demote() error {
 	final := c.snapshot("point-", blockmap.Temporary)
 	c.name(final.ID)
 	c.setState(NoPrimary)
-	err := c.becomeReplica(final)
-	if l := &c.edit.Link; l.Base != none && rule.Off("REPL_FINAL") {
-		l.Current = l.Base
-	}
-	return err
+	return c.becomeReplica(final)
 }
 
 // DivergedPrefix begins the name of the snapshot that a resync keeps.
@@ -136,9 +131,6 @@ const DivergedPrefix = "diverged-"
 // replace them (R12). The link's points stay pinned as candidates for a common point.
 func (c *Call) resync() error {
 	l, kept := &c.edit.Link, c.snapshot(DivergedPrefix, 0)
-	if rule.Off("REPL_KEEP") {
-		kept.Flags = blockmap.Temporary
-	}
 	earlier := slices.IndexFunc(c.has.Snapshots, func(s blockmap.Snapshot) bool {
 		return s.SameRequest(kept) || (l.Resync && s.ID == l.Current)
 	})
@@ -220,13 +212,13 @@ func MayPromote(mine, peer *View) error {
 		return errEnded
 	case peer.Role == Primary:
 		return ErrPeerPrimary
-	case peer.Promoting && !rule.Off("REPL_INTENT"):
+	case peer.Promoting:
 		return errContended
 	case mine.lastPrimary(peer):
 		return errLastPrimary
 	case mine.Resync:
 		return errResyncing
-	case mine.Damaged && !mine.Demoted() && !rule.Off("REPL_DAMAGED"):
+	case mine.Damaged && !mine.Demoted():
 		return errDamaged
 	case mine.names(peer.Current), mine.Demoted() && (peer.Current == none || peer.Resync):
 		return nil
@@ -234,8 +226,6 @@ func MayPromote(mine, peer *View) error {
 		return errDiverged
 	case peer.Unreadable && peer.Offered.ID == peer.Current:
 		return errFinalUnreadable
-	case rule.Off("REPL_BEHIND"):
-		return nil
 	}
 	return ErrBehind
 }
@@ -256,7 +246,7 @@ func (c *Call) promote() error {
 		return nil
 	}
 	c.edit.To = at.ID
-	c.edit.Restore = at.ID != l.Current || (c.has.Copying.Unfinished() && !rule.Off("REPL_TORN"))
+	c.edit.Restore = at.ID != l.Current || c.has.Copying.Unfinished()
 	// A demoted volume's final point may be the only copy of its last writes.
 	if s := find(c.has, l.Current); s != nil && s != at && s.Flags&blockmap.Temporary != 0 {
 		c.edit.Reflag = &blockmap.Snapshot{Gen: s.Gen, Flags: s.Flags & blockmap.Marked}
@@ -293,7 +283,7 @@ func (c *Call) promotionTarget(mine *View) (*blockmap.Snapshot, error) {
 		}
 	}
 	point := mine.Current
-	if c.Group != none && !rule.Off("G17") {
+	if c.Group != none {
 		point = mine.Chosen
 	}
 	for i := range c.has.Snapshots {

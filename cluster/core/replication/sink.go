@@ -3,7 +3,6 @@ package replication
 import (
 	"clade/raid/blockmap"
 	"clade/raid/blockmap/transfer"
-	"clade/raid/rule"
 )
 
 // A replica changes its contents only on a view that its own side has fetched after its last
@@ -13,13 +12,13 @@ import (
 // only if that side descends from its current point (R11), and resyncs only from a primary (R12).
 func follows(mine, peer *View) bool {
 	if mine.Resync {
-		return peer.Role == Primary || (peer.Demoted() && rule.Off("REPL_RESYNC_SOURCE"))
+		return peer.Role == Primary
 	}
 	if !peer.source() {
 		return false
 	}
 	descends := mine.Current == none || peer.names(mine.Current)
-	return descends || (peer.Role == Primary && rule.Off("REPL_DESCENDS"))
+	return descends
 }
 
 // idle notes why nothing can be transferred, and discards a transfer that cannot finish (R7).
@@ -56,8 +55,8 @@ func (c *Call) follow(peer *View) {
 	switch point, common := incoming(c.has), c.commonPoint(peer); {
 	case point != none:
 		resumes := point == peer.Offered.ID && peer.Offered.exists() && (l.Full || incremental)
-		yields := c.OverCapacity && c.Yield && l.Current == none && !rule.Off("REPL_YIELD")
-		if (resumes && !yields) || rule.Off("REPL_DISCARD") {
+		yields := c.OverCapacity && c.Yield && l.Current == none
+		if resumes && !yields {
 			c.pull = !c.paused()
 		} else {
 			c.discard()
@@ -73,7 +72,7 @@ func (c *Call) follow(peer *View) {
 }
 
 // paused reports whether a replica must not take more space. Hosts of other volumes come first.
-func (c *Call) paused() bool { return (c.OverCapacity || c.OthersTight) && !rule.Off("REPL_CAPACITY") }
+func (c *Call) paused() bool { return c.OverCapacity || c.OthersTight }
 
 // sinkState returns the state of a replica that follows the other side.
 func (c *Call) sinkState(peer *View) State {
@@ -101,10 +100,10 @@ func (c *Call) commonPoint(peer *View) *blockmap.Snapshot {
 	// A primary can still offer a point that has arrived, as when it runs an earlier release or was
 	// restored from a backup. It offers no other until that point is the current one. The damage
 	// then remains, and status asks for another resync.
-	if c.has.Link.Damaged && find(c.has, peer.Offered.ID) == nil && !rule.Off("REPL_REPAIR") {
+	if c.has.Link.Damaged && find(c.has, peer.Offered.ID) == nil {
 		return nil
 	}
-	if !c.has.Link.Resync && (!rule.Off("REPL_ROLLBACK") || peer.Base.ID == c.has.Link.Current) {
+	if !c.has.Link.Resync {
 		return nil
 	}
 	for _, p := range []*Point{&peer.Next, &peer.Offered, &peer.Base} {
@@ -121,9 +120,9 @@ func (c *Call) begin(p *Point, full bool) {
 	switch {
 	case find(c.has, p.ID) != nil: // an id must not come to mean other contents
 		c.setState(NeedsResync)
-	case p.SizeBytes < c.SizeBytes && !rule.Off("REPL_SMALLER"): // the primary replaces it once it has grown
+	case p.SizeBytes < c.SizeBytes: // the primary replaces it once it has grown
 	case c.paused(), !c.spaceForPoint(), c.pointDelayed():
-	case p.SizeBytes > c.SizeBytes && !rule.Off("REPL_GROW"):
+	case p.SizeBytes > c.SizeBytes:
 		c.reply.GrowToBytes = p.SizeBytes
 	default:
 		c.edit.Begin, c.pull = p.ID, true
@@ -155,7 +154,7 @@ func (c *Call) end() error {
 		return blockmap.ErrGivenUp
 	case l.Current == point:
 		return nil
-	case incoming(c.has) != point || (c.has.Gen != c.Pull.Gen && !rule.Off("REPL_END")):
+	case incoming(c.has) != point || c.has.Gen != c.Pull.Gen:
 		return blockmap.ErrGivenUp
 	}
 	arrivedS := uint32(max(c.NowMs/1000, 1))
@@ -179,7 +178,7 @@ func (c *Call) end() error {
 func (c *Call) arrive(takenMs int64) {
 	l := &c.edit.Link
 	l.Resync = false
-	if !grouped(l) || rule.Off("G16_LAG") {
+	if !grouped(l) {
 		l.SyncedMs = takenMs
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/raid/blockmap"
-	"clade/raid/rule"
 )
 
 // A source is a primary, or a demoted one whose final point may not have arrived yet. It holds at
@@ -17,7 +16,7 @@ func (c *Call) offer(peer *View) {
 	l := &c.edit.Link
 	c.acknowledge(peer.Current)
 	// A resync makes the replica's last point its base. A repair needs a newer point (R24).
-	if peer.Resync && peer.Damaged && !rule.Off("REPL_REPAIR_ACK") {
+	if peer.Resync && peer.Damaged {
 		c.acknowledge(peer.Base.ID)
 	}
 	c.noteRecorded(peer)
@@ -42,7 +41,7 @@ func (c *Call) offer(peer *View) {
 	case l.Role == Replica:
 		c.setState(NoPrimary)
 	default:
-		if c.setState(Running); peer.NeedsRepair() && !rule.Off("REPL_DAMAGE_HEARD") {
+		if c.setState(Running); peer.NeedsRepair() {
 			c.setState(ReplicaDamaged)
 		} else if peer.State.stalls() {
 			c.setState(PeerStalled)
@@ -51,7 +50,7 @@ func (c *Call) offer(peer *View) {
 		case l.Offered != none:
 		case l.Group.Joining && l.Base == none: // its first transfer is not part of a set (G22)
 			c.refresh(false)
-		case grouped(l) && !rule.Off("G15"):
+		case grouped(l):
 			c.voted = c.vote(peer)
 		default:
 			c.refresh(peer.Current != none && peer.Current == l.Base)
@@ -91,7 +90,7 @@ func (c *Call) refresh(peerHasBase bool) {
 	base := find(c.has, l.Base)
 	switch {
 	case peerHasBase && c.within(l.SyncedMs, c.IntervalMs-PollMs/2): // the nearest poll takes it
-	case peerHasBase && base != nil && base.Size == c.SizeBytes && (base.Same || rule.Off("REPL_SAME")):
+	case peerHasBase && base != nil && base.Size == c.SizeBytes && base.Same:
 		l.SyncedMs = c.NowMs
 	case c.mayTakePoint() && !c.pointDelayed():
 		c.takePoint()
@@ -101,7 +100,7 @@ func (c *Call) refresh(peerHasBase bool) {
 // mayTakePoint reports whether a primary can take a point. If not, its state says why.
 func (c *Call) mayTakePoint() bool {
 	switch {
-	case c.has.Link.Unpinned && (c.Tight || c.OthersTight) && !rule.Off("REPL_TIGHT"):
+	case c.has.Link.Unpinned && (c.Tight || c.OthersTight):
 		c.setState(NoSpace)
 	case c.has.Copying.Unfinished():
 		c.setState(LocalReceive)
@@ -115,9 +114,6 @@ func (c *Call) mayTakePoint() bool {
 // the snapshot after it has committed, so it is not named until they have ended (R9).
 func (c *Call) takePoint() {
 	c.edit.Take, c.edit.Link.LastMs, c.again = c.snapshot("point-", blockmap.Temporary), c.NowMs, true
-	if rule.Off("REPL_NAME_LATE") {
-		c.name(c.edit.Take.ID)
-	}
 }
 
 // namePoint plans the second commit. A point that stays unnamed is deleted automatically.
@@ -137,7 +133,7 @@ func (c *Call) namePoint() {
 func (c *Call) name(point ID) {
 	l := &c.edit.Link
 	l.Unpinned = false
-	if l.Offered == none || rule.Off("REPL_OFFER_STAYS") {
+	if l.Offered == none {
 		l.Offered = point
 	} else {
 		l.Next = point

@@ -8,7 +8,6 @@ import (
 	"clade/raid"
 	"clade/raid/blockmap"
 	"clade/raid/blockmap/transfer"
-	"clade/raid/rule"
 )
 
 // ID identifies a link or a recovery point. The zero ID means none.
@@ -108,7 +107,7 @@ func (v *View) lastPrimary(peer *View) bool {
 
 // shares reports whether the view is of the other end of a link that is still running there (R18).
 func (v *View) shares(link ID) bool {
-	return v != nil && (v.Link == link || rule.Off("REPL_LINK")) && !v.Stopped && v.Role != Standalone
+	return v != nil && v.Link == link && !v.Stopped && v.Role != Standalone
 }
 
 // Check returns what is wrong with a view that a peer has sent.
@@ -142,7 +141,7 @@ func (v *View) Stream(link, point, base ID, fromBytes uint64) (transfer.Header, 
 	h := transfer.Header{ID: point, Base: base, Name: streamName, Size: v.Offered.SizeBytes, From: fromBytes}
 	hasBase := base == none || (base == v.Base.ID && v.Base.exists())
 	offered := point == v.Offered.ID && v.Offered.exists() && hasBase
-	if !v.shares(link) || !v.source() || (!offered && !rule.Off("REPL_OFFERED_ONLY")) {
+	if !v.shares(link) || !v.source() || !offered {
 		return transfer.Header{}, errors.New("the recovery point is no longer offered")
 	}
 	return h, h.Check()

@@ -8,7 +8,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Classes answers questions about the classes of a status's disks.
@@ -65,7 +64,7 @@ func (l ClassCapacities) Of(class membership.DiskClass, cluster *Capacity) *Capa
 // addClassCapacities divides the capacity by class, if there are several (P6).
 func (w *View) addClassCapacities(out *Status) {
 	names := Classes(out.Disks).Names()
-	if len(names) < 2 || rule.Off("P6") {
+	if len(names) < 2 {
 		return
 	}
 	for _, class := range names {

@@ -14,7 +14,6 @@ import (
 	"clade/aoe"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Judge says how the cluster is, what is wrong, and what to do about it. With large volumes it
@@ -41,9 +40,6 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 		x := w.volume(i)
 		x.IO = volumeIO(w.Heard, w.NowNs, x.ID, w.Volumes[i].IO)
 		x.Tolerates = max(tolerates(v.Data, v.Whole().And(working)), 0)
-		if rule.Off("TOLERATES_STALE") {
-			x.Tolerates = v.Data.Layout.M
-		}
 		out.Volumes = append(out.Volumes, x)
 	}
 	out.addSpace(w)

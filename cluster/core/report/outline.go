@@ -1,7 +1,5 @@
 package report
 
-import "clade/raid/rule"
-
 // Outline is Judge for questions about nodes and disks, which it reports exactly while the node has
 // a leader. Whether a node may stop depends on every volume, and must not be out of date, so the
 // result says of each volume who serves it. It has no further details, and no problems.
@@ -49,7 +47,7 @@ func (w *View) outlineVolume(i int, out *VolumeStatus) {
 		out.Health, out.Behind = "down", w.behind(d.ID)
 	case out.Suspended != "", d.Short(): // the owner reports that only with its next heartbeat
 		out.Health, out.Behind = "suspended", w.behind(d.ID)
-	case len(out.Stale) > 0 && !rule.Off("HEALTHY_STALE"):
+	case len(out.Stale) > 0:
 		out.Health = "degraded"
 	default:
 		out.Health = "healthy"

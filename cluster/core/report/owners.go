@@ -7,7 +7,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // MayBeOwnedBy reports whether a node is up, and the volume's hosts could use the volume there.
@@ -37,9 +36,7 @@ func (w *View) possibleOwners(v *membership.Volume) []raid.NodeID {
 		}
 		said := w.heard(n.ID).Said
 		all[i].Transports = plan.Offered(n, sanWorks(said.Paths)) & needed
-		if !rule.Off("PATHS_STOP") {
-			all[i].Hosts = said.Sync.Controllers[v.ID()]
-		}
+		all[i].Hosts = said.Sync.Controllers[v.ID()]
 		if n.ID == v.Data.Owner {
 			owner = all[i]
 		}

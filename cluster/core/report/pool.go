@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // VolumeSpace is the space usage of a volume that is thin, or has had snapshots. Bytes are counted
@@ -96,9 +95,6 @@ func (s *Status) addSpace(w *View) {
 			continue
 		}
 		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
-		if rule.Off("SPACE_PARITY") {
-			more = uint64(onDisks(v, more))
-		}
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
 			p.FreeBytes+more
 		x.FormerReplica = p.Promoted && v.Pool.CopyOf != [16]byte{} && v.Pool.CopyFrom == 0

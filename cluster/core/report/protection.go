@@ -7,7 +7,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Protection says which failures a volume tolerates now. Commands print it instead of what the
@@ -48,7 +47,7 @@ func ProtectionOf(s *LocalStatus, v *VolumeStatus) Protection {
 	p.Disks, p.Domains = v.Tolerates, v.Tolerates
 	allUp := !slices.ContainsFunc(s.Nodes, func(n NodeStatus) bool { return n.State != "up" })
 	p.Settling = allUp && len(v.Stale) > 0 && s.allUsable(v.Stale)
-	if p.Domain != membership.DomainDisk && !rule.Off("TOLERATES_QUORUM") {
+	if p.Domain != membership.DomainDisk {
 		domains := FailureDomains(s.Status, p.Domain)
 		p.Domains = min(p.Disks, sparable(s, v, domains), linkMargin(s.Status, v, p.Domain))
 		p.Settling = p.Settling || (allUp && p.Domains < min(p.Disks, (len(domains)-1)/2))

@@ -9,7 +9,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // RackStatus is one rack with its nodes.
@@ -132,7 +131,7 @@ func (r rackReport) problems() {
 	r.toleranceProblems()
 	for i := range r.out.Racks {
 		x := &r.out.Racks[i]
-		if x.Unnamed || r.out.Leader == 0 || rule.Off("P14_PROBLEM") {
+		if x.Unnamed || r.out.Leader == 0 {
 			continue
 		}
 		key := "rack-" + x.Name
@@ -189,9 +188,6 @@ func (r rackReport) verdicts(s *standing) {
 			continue
 		}
 		x.Stop = s.stopping(x.Nodes...)
-		if rule.Off("P15") {
-			x.Stop = s.stopping(x.Nodes[0])
-		}
 		x.Stop.Warning = r.out.warning(x.Text(), x.Stop)
 	}
 }

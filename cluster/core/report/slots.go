@@ -9,7 +9,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // Slots translates and chooses slots by a cluster's status, which may come from an earlier release.
@@ -93,7 +92,7 @@ func (x *Slots) Take(slot int) { x.taken[slot] = true }
 // Next chooses the slot of a new volume or export. On a single shelf, that is the lowest free one
 // from 1 up. Otherwise it is that of Rotate.
 func (x *Slots) Next() (int, error) {
-	if x.Several() && !rule.Off("SLOT_ROTATION") {
+	if x.Several() {
 		return x.Rotate()
 	}
 	return x.choose(1, membership.MaxSlot, 1, nil)

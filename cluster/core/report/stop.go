@@ -9,7 +9,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // StopStatus says whether a node that is up, or all those of a machine or rack, may be stopped
@@ -69,7 +68,7 @@ func (s *standing) remaining(without []raid.NodeID) (rest []*nodeStanding) {
 	for i := range s.nodes {
 		x := &s.nodes[i]
 		heard := func(v raid.NodeID) bool { return stays(v) && s.hears(x, v, stays) }
-		if x.up && stays(x.id) && (s.voters.Majority(heard) || rule.Off("STOP_QUORUM")) {
+		if x.up && stays(x.id) && s.voters.Majority(heard) {
 			rest = append(rest, x)
 		}
 	}
@@ -79,7 +78,7 @@ func (s *standing) remaining(without []raid.NodeID) (rest []*nodeStanding) {
 // servedBy reports whether one of the candidates could serve the volume without some nodes' disks.
 func (v *volumeStanding) servedBy(candidates []*nodeStanding, without []raid.NodeID) bool {
 	return slices.ContainsFunc(candidates, func(x *nodeStanding) bool {
-		return v.reachedAt(x) && (v.keeps(v.whole.And(x.reach), without) || rule.Off("STOP_SHARDS"))
+		return v.reachedAt(x) && v.keeps(v.whole.And(x.reach), without)
 	})
 }
 
@@ -314,7 +313,7 @@ func (w *View) standing(st *Status) *standing {
 	var gone raid.DiskSet // the heartbeats of other nodes may still list these disks
 	for i := range st.Nodes {
 		x := &st.Nodes[i]
-		stopping := s.Node(x.ID).Stopping() && !rule.Off("STOP_PERMITTED")
+		stopping := s.Node(x.ID).Stopping()
 		row := nodeStanding{id: x.ID, name: x.Name, up: x.State == "up" && !stopping}
 		if !row.up {
 			gone = gone.Union(s.DisksOf(x.ID))

@@ -7,7 +7,6 @@ import (
 	"clade/membership"
 	"clade/membership/plan"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // StopQuorumNs is how long a node that waits to stop keeps waiting without a connected majority.
@@ -46,7 +45,7 @@ func (x *StopWait) Step(input *StopView) StopStep {
 	w := input.View
 	s := w.State
 	connected := func(id raid.NodeID) bool { return id == w.Self || w.alive(id) || slices.Contains(w.Connected, id) }
-	if x.quorumNs == 0 || (s.Voters.Majority(connected) && !rule.Off("STOP_CONNECTED")) {
+	if x.quorumNs == 0 || s.Voters.Majority(connected) {
 		x.quorumNs = w.NowNs
 	}
 	row := s.Node(w.Self)
@@ -58,11 +57,11 @@ func (x *StopWait) Step(input *StopView) StopStep {
 	step := StopStep{Waits: request.Waits}
 	if step.Waits != "" {
 		x.spareNs = 0
-	} else if !x.confirmed(w) && !rule.Off("STOP_FRESH") {
+	} else if !x.confirmed(w) {
 		return step
 	}
 	if input.Term == 0 { // it can get no permission, but no node counts on it until it has a term
-		step.Done = step.Waits == "" && w.NowNs-x.spareNs >= stopTermNs && !rule.Off("STOP_NO_TERM")
+		step.Done = step.Waits == "" && w.NowNs-x.spareNs >= stopTermNs
 	} else if row.Stop != request {
 		step.Propose = &membership.NodeStop{Node: w.Self, StopRequest: request, Basis: membership.StopBasis(s)}
 	}

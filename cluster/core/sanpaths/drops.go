@@ -1,7 +1,5 @@
 package sanpaths
 
-import "clade/raid/rule"
-
 // A node that gets too little CPU time reads its sockets late, and the kernel drops the frames that
 // do not fit. The SAN has delivered those frames, so they must not count as loss (A11): the leader
 // would take the node's volumes away, and status would blame the network.
@@ -9,7 +7,7 @@ import "clade/raid/rule"
 // Dropped notes that this node has itself dropped beacons or probes that arrived on a path. It has
 // to be called before any frame that arrived after them is passed to the Watch.
 func (w *Watch) Dropped(nowNs int64, path int) {
-	if path < 0 || path >= len(w.ports) || rule.Off("OWN_DROPS") {
+	if path < 0 || path >= len(w.ports) {
 		return
 	}
 	p := &w.ports[path]

@@ -1,9 +1,6 @@
 package sanpaths
 
-import (
-	"clade/aoe"
-	"clade/raid/rule"
-)
+import "clade/aoe"
 
 // When a bond fails over, the switches learn only the interface's own address again, and send
 // frames for serving MACs to the old port. So the first lost probe is reported to the owner, which
@@ -17,7 +14,7 @@ const (
 // reportMisses adds the reports of probes that were lost recently. A MAC that stays unreachable
 // after several announcements has another problem: see Lost.
 func (l *link) reportMisses(out []question) []question {
-	if l.lossy || rule.Off("ANNOUNCE_MISSED") { // announcements would only add to a lossy link's load
+	if l.lossy { // announcements would only add to a lossy link's load
 		return out
 	}
 	misses := 0

@@ -7,7 +7,6 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/wire"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 const (
@@ -61,7 +60,7 @@ func (x *shelves) heardRival(nowNs, atNs int64, shelf uint16) bool {
 // found notes another user of a shelf number, if this node is searching for one.
 func (x *shelves) found(shelf uint16, who string, mac aoe.MAC) {
 	for i := range x.searches {
-		if s := &x.searches[i]; s.Number == shelf && s.Conflict == "" && !rule.Off("SHELF_DEAF") {
+		if s := &x.searches[i]; s.Number == shelf && s.Conflict == "" {
 			s.Conflict = fmt.Sprintf("%s on the SAN (MAC %s) uses this number", who, mac)
 		}
 	}

@@ -11,7 +11,6 @@ import (
 
 	"clade/cluster/core"
 	"clade/cluster/core/front"
-	"clade/raid/rule"
 )
 
 const (
@@ -46,12 +45,11 @@ func (q *Queue) Len() int { return q.frames }
 // waking an idle sender.
 func (q *Queue) Offer(nowNs int64, fx *core.Effects, busy bool) bool {
 	for _, b := range q.batches {
-		if !rule.Off("QUEUE_SHORTENED") { // a lease ends early if the clock jumps or the voters change
-			b.untilNs = min(b.untilNs, fx.UntilNs)
-		}
+		// A lease ends early if the clock jumps or the voters change.
+		b.untilNs = min(b.untilNs, fx.UntilNs)
 	}
 	switch {
-	case fx.Flush && !rule.Off("QUEUE_FLUSH"), fx.UntilNs == 0, q.frames+len(fx.Frames) > FramesMax:
+	case fx.Flush, fx.UntilNs == 0, q.frames+len(fx.Frames) > FramesMax:
 		return false
 	case q.frames == 0 && !busy, q.frames > 0 && nowNs-q.batches[0].queuedNs > PatienceNs:
 		return false
@@ -85,7 +83,7 @@ func (q *Queue) newBatch() *batch {
 // frames are valid until Done, and must not leave at untilNs or later.
 func (q *Queue) Next(nowNs int64) (frames []front.TxFrame, untilNs int64) {
 	for len(q.batches) > 0 {
-		if b := q.batches[0]; nowNs < b.untilNs || rule.Off("QUEUE_LEASE") {
+		if b := q.batches[0]; nowNs < b.untilNs {
 			return b.frames, b.untilNs
 		}
 		q.Done()

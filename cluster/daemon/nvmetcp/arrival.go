@@ -4,7 +4,6 @@ import (
 	"errors"
 
 	"clade/cluster/mesh/rawsock"
-	"clade/raid/rule"
 )
 
 // arrival dates a connection's bytes, so that the target notices a late write (N1). A reader
@@ -28,7 +27,7 @@ func (c *conn) Read(p []byte) (int, error) {
 	if n == 0 {
 		return 0, err
 	}
-	if a.overdue == 0 || rule.Off("N1_RETURNED") {
+	if a.overdue == 0 {
 		a.drainedNs = c.server.opt.NowNs()
 	}
 	a.overdue = max(a.overdue-n, 0)
@@ -40,9 +39,6 @@ func (c *conn) readNow(p []byte) (int, error) {
 	a, beforeNs := &c.arrival, c.server.opt.NowNs()
 	n, err := c.inline.Read(p)
 	a.readNs = a.drainedNs
-	if rule.Off("N1_INLINE") {
-		a.readNs = beforeNs
-	}
 	if n < len(p) {
 		a.drainedNs = beforeNs
 	}

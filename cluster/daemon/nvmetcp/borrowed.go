@@ -1,9 +1,6 @@
 package nvmetcp
 
-import (
-	"clade/cluster/core/nvme/target"
-	"clade/raid/rule"
-)
+import "clade/cluster/core/nvme/target"
 
 // The data of a long read is borrowed from the volume's owner, which reuses that memory in a later
 // turn. The loop sends it without a copy if it can. No writer goroutine ever sees borrowed memory.
@@ -13,8 +10,8 @@ func (c *conn) enqueueOutput(out *target.Output) (start bool) {
 	switch {
 	case out.Borrowed == nil:
 		return c.enqueue(out.Bytes, out.Done)
-	case c.inline == nil && !rule.Off("BORROWED_WRITER"),
-		c.sealer.Digests != 0 && !rule.Off("BORROWED_DIGEST"): // the sealer needs the data in one piece
+	case c.inline == nil,
+		c.sealer.Digests != 0: // the sealer needs the data in one piece
 		loan := buffer(out.Len())
 		data := loan.Bytes[:0]
 		for _, part := range out.Borrowed {
@@ -31,7 +28,7 @@ func (c *conn) enqueueOutput(out *target.Output) (start bool) {
 
 // copyBorrowed replaces what is pending with copies, before goroutines take an inline connection.
 func (c *conn) copyBorrowed() {
-	if !c.borrowing || rule.Off("BORROWED_RELEASE") {
+	if !c.borrowing {
 		return
 	}
 	c.borrowing = false

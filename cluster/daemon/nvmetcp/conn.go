@@ -13,7 +13,6 @@ import (
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 	"clade/raid"
-	"clade/raid/rule"
 	"clade/store"
 )
 
@@ -56,7 +55,7 @@ type conn struct {
 // limits returns how many commands a well-behaved host has outstanding, and the size of each or of
 // its answer.
 func (c *conn) limits() (commands, bytesEach int) {
-	if c.trusted.Load() || rule.Off("N11_BUFFERS") {
+	if c.trusted.Load() {
 		return nvme.QueueDepth, nvme.CommandHeaderBytes + nvme.DataBytesMax
 	}
 	return untrustedCommandsMax, nvme.CommandHeaderBytes + nvme.AdminDataBytesMax
@@ -149,7 +148,7 @@ func (c *conn) enqueue(b []byte, done func()) (start bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	commands, bytesEach := c.limits()
-	if c.pendingBytes+len(b) > commands*bytesEach && !rule.Off("N7") {
+	if c.pendingBytes+len(b) > commands*bytesEach {
 		c.abort() // the stream must not continue after a gap
 		return false
 	}

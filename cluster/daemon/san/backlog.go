@@ -11,7 +11,6 @@ import (
 	"clade/aoe/link"
 	"clade/cluster/core/sendqueue"
 	"clade/cluster/local/clock"
-	"clade/raid/rule"
 )
 
 const (
@@ -147,7 +146,7 @@ func (b *backlog) drain() bool {
 			nowNs := clock.NearBootNs()
 			b.batch = b.batch[:0]
 			for _, f := range l.frames[:min(len(l.frames), sendqueue.BatchFrames)] {
-				if nowNs >= f.untilNs && !rule.Off("BACKLOG_LEASE") {
+				if nowNs >= f.untilNs {
 					break
 				}
 				b.batch = append(b.batch, link.TxFrame{Header: f.data})

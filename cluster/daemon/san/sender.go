@@ -8,7 +8,6 @@ import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/sendqueue"
 	"clade/cluster/local/clock"
-	"clade/raid/rule"
 )
 
 const (
@@ -95,7 +94,7 @@ func (s *SAN) Send(fx *core.Effects) {
 		}
 	}
 	s.sender.offer(fx)
-	if fx.Flush && !rule.Off("BACKLOG_FLUSH") {
+	if fx.Flush {
 		s.flushBacklogs()
 	}
 }

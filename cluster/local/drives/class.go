@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // guess is the class of a device that does not reveal what it is made of. Hypervisors and RAID
@@ -52,7 +51,7 @@ func (s System) classify(link string, layers int) membership.Detection {
 }
 
 func (s System) classifyDrive(name string) membership.Detection {
-	if !s.isPhysical(name) && !rule.Off("P1_VIRTUAL") {
+	if !s.isPhysical(name) {
 		return guess
 	}
 	switch strings.TrimSpace(s.attribute(name, "queue/rotational")) {

@@ -17,7 +17,6 @@ import (
 	"clade/cluster/local/datadir"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // ErrLocked says that another process holds the lock on the state file: the node is running.
@@ -138,9 +137,6 @@ func (s *StateFile) Proof(cluster membership.UUID, node raid.NodeID) raid.Term {
 	r := s.found
 	if r == nil || r.Cluster != cluster || r.Node != node {
 		return 0
-	}
-	if rule.Off("C30") {
-		return r.Term
 	}
 	if r.BootID != s.self.BootID || r.Dev != s.self.Dev || r.Inode != s.self.Inode || !localFileSystem(int(s.f.Fd())) {
 		return 0

@@ -12,8 +12,6 @@ import (
 	"slices"
 
 	"golang.org/x/crypto/chacha20poly1305"
-
-	"clade/raid/rule"
 )
 
 // A record is the length of what follows (BE32), then bytes that are encrypted and authenticated with a tag. Its number is part of the nonce
@@ -95,9 +93,6 @@ func (d *direction) derive(what string, n int) []byte {
 // next returns the nonce of the next record.
 func (d *direction) next() []byte {
 	d.nonce = d.iv
-	if rule.Off("SAME_NONCE") {
-		return d.nonce[:]
-	}
 	at := d.nonce[nonceBytes-8:]
 	binary.BigEndian.PutUint64(at, binary.BigEndian.Uint64(at)^d.records)
 	return d.nonce[:]

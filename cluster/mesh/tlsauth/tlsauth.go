@@ -13,8 +13,6 @@ import (
 	"crypto/x509"
 	"fmt"
 	"time"
-
-	"clade/raid/rule"
 )
 
 // SelfSigned returns a certificate for a key that never expires. A template without a serial
@@ -46,9 +44,6 @@ func Proof(state *tls.ConnectionState, label string, secret []byte, prefix, suff
 	session, err := state.ExportKeyingMaterial(label, nil, sha256.Size)
 	if err != nil {
 		return nil, fmt.Errorf("proof: %w", err)
-	}
-	if rule.Off("PEER_RELAY") {
-		session = nil
 	}
 	mac := hmac.New(sha256.New, secret)
 	mac.Write([]byte(prefix + string(session) + suffix))

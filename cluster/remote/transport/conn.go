@@ -14,7 +14,6 @@ import (
 
 	"clade/cluster/mesh/tlsauth"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 // The protocol versions that this release speaks.
@@ -81,9 +80,6 @@ type Conn struct {
 
 // proof returns what one end sends to show that it knows a secret.
 func (c *Conn) proof(secret membership.Secret, direction string) []byte {
-	if rule.Off("PEER_ECHO") {
-		direction = ""
-	}
 	state := c.tls.ConnectionState()
 	proof, err := tlsauth.Proof(&state, "EXPORTER-clade-peer-proof", secret[:], direction, "")
 	if err != nil {

@@ -12,7 +12,6 @@ import (
 
 	"clade/cluster/mesh/tlsauth"
 	"clade/membership"
-	"clade/raid/rule"
 )
 
 const (
@@ -96,7 +95,7 @@ func (s *server) examine(ctx context.Context, c *Conn) *greeting {
 	}
 	secret, about := s.handler.Greet(ctx, h.Credential)
 	if secret == (membership.Secret{}) ||
-		(!hmac.Equal(h.Proof, c.proof(secret, fromClient)) && !rule.Off("PEER_PROOF")) {
+		!hmac.Equal(h.Proof, c.proof(secret, fromClient)) {
 		_ = c.write(greeting{Greeting: Greeting{Leader: about.Leader}}) // the connection ends either way
 		return nil
 	}

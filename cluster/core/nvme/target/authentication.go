@@ -7,7 +7,6 @@ import (
 	"slices"
 
 	"clade/cluster/core/nvme"
-	"clade/raid/rule"
 )
 
 // authenticate runs one step of DH-HMAC-CHAP. A new connection gets a single attempt.
@@ -69,7 +68,7 @@ func (l *login) verify(reply []byte) {
 // authenticated records a connection's key, and reports whether the connection is still open.
 func (t *Target) authenticated(q *conn, l *login) bool {
 	s := l.controller.subsystem
-	if !s.accepts(l.key) && !rule.Off("N14_LOGIN") { // revoked since the reply
+	if !s.accepts(l.key) { // revoked since the reply
 		t.close(q)
 		return false
 	}
@@ -116,7 +115,7 @@ func (t *Target) updateAttachment(s *subsystem, a Attachment) {
 		t.presence.touch(s)
 	}
 	s.Attachment = a
-	if !revoked || rule.Off("N14_REVOKE") {
+	if !revoked {
 		return
 	}
 	for _, c := range slices.Clone(s.controllers) {

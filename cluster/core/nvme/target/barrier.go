@@ -1,10 +1,6 @@
 package target
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // A node that lags behind Raft must not refuse a valid host or key, because Linux would delete the
 // path, nor report an old size. So those answers wait for a barrier that begins after their command
@@ -34,14 +30,7 @@ type barriers struct {
 }
 
 func (b *barriers) await(q *conn, answer func()) {
-	switch {
-	case rule.Off("N9_BARRIER"):
-		answer()
-	case rule.Off("N9_SHARED") && b.running:
-		b.covered = append(b.covered, waiter{q, answer})
-	default:
-		b.next = append(b.next, waiter{q, answer})
-	}
+	b.next = append(b.next, waiter{q, answer})
 }
 
 // forget keeps a stream of short connections from growing the list while a barrier hangs.

@@ -222,7 +222,5 @@ func (t *Target) close(q *conn) {
 	// A disconnecting host closes its I/O queue first, and still needs the admin queue (N12).
 	if q == c.admin {
 		c.subsystem.controllers = without(c.subsystem.controllers, c)
-	} else if rule.Off("N12") {
-		t.close(c.admin)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/cluster/core/nvme"
-	"clade/raid/rule"
 )
 
 // controller is one path from a host to a subsystem.
@@ -58,9 +57,7 @@ func (c *controller) takesIOQueue(q *conn) bool {
 // startIO first ends the previous I/O connection, because a proof on the admin queue could not tell
 // the two apart (N3).
 func (t *Target) startIO(c *controller, q *conn) {
-	if !rule.Off("N3_ONCE") {
-		t.stopIO(c)
-	}
+	t.stopIO(c)
 	c.io = q
 	c.ioEnded = false
 	c.ioSinceNs = t.now
@@ -74,9 +71,7 @@ func (t *Target) startIO(c *controller, q *conn) {
 }
 
 func (t *Target) keepAlive(c *controller) {
-	if !rule.Off("N4_KEEP_ALIVE") {
-		t.timers.set(&c.admin.expiry, t.now+c.keepAliveNs)
-	}
+	t.timers.set(&c.admin.expiry, t.now+c.keepAliveNs)
 	if c.live() {
 		t.heardFrom(c)
 	}
@@ -89,7 +84,7 @@ func (t *Target) stopIO(c *controller) {
 		c.events.requested = false
 		c.admin.unanswered--
 	}
-	if c.io == nil || rule.Off("N4_CLOSE") {
+	if c.io == nil {
 		return
 	}
 	t.presence.touch(c.subsystem)

@@ -67,11 +67,9 @@ func (t *Target) Discarding(id raid.VolumeID, offset uint64, bytes int) bool {
 }
 
 func (v *volume) touch(from, to uint64) (discarding bool) {
-	if !rule.Off("N5_RESUME") {
-		v.unfinished = slices.DeleteFunc(v.unfinished, func(d *discard) bool { return d.overlaps(from, to) })
-	}
+	v.unfinished = slices.DeleteFunc(v.unfinished, func(d *discard) bool { return d.overlaps(from, to) })
 	overlaps := func(cmd *command) bool { return cmd.discard.overlaps(from, to) }
-	return slices.ContainsFunc(v.discards, overlaps) && !rule.Off("N5_OVERLAP")
+	return slices.ContainsFunc(v.discards, overlaps)
 }
 
 // keepProgress lets a discard of terabytes end, although each attempt has only commandMaxNs.

@@ -1,10 +1,6 @@
 package target
 
-import (
-	"slices"
-
-	"clade/raid/rule"
-)
+import "slices"
 
 // A write that finds no space is dropped, and Linux resends it with its data as soon as it gets the
 // path error. So only one write of a controller gets that error soon. It probes for space, and its
@@ -16,7 +12,7 @@ const fullDelayNs = 5 * second
 func (t *Target) dropForSpace(cmd *command) {
 	c := cmd.controller
 	probes := func(x *command) bool { return x.dropped && x.deadline.atNs <= t.now+retryDelayNs }
-	if !slices.ContainsFunc(c.commands, probes) || rule.Off("N6_FULL") {
+	if !slices.ContainsFunc(c.commands, probes) {
 		t.drop(cmd)
 		return
 	}

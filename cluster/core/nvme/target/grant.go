@@ -69,15 +69,14 @@ func (t *Target) arbitrateSoon(s *subsystem) {
 func (t *Target) arbitrate(s *subsystem) {
 	var next *controller
 	for _, c := range s.controllers {
-		reachable := c.events.requested || rule.Off("N3_ANY_AER")
-		waits := reachable && c != s.grant.controller && c.holdsWrites()
+		waits := c.events.requested && c != s.grant.controller && c.holdsWrites()
 		if waits && (next == nil || c.challengedNs < next.challengedNs) {
 			next = c
 		}
 	}
 	switch dueNs := s.grant.protectedUntilNs(); {
 	case next == nil:
-	case dueNs > t.now && !rule.Off("N2_TURNS"):
+	case dueNs > t.now:
 		t.timers.set(&s.arbitration, min(dueNs, t.now+grantMinNs))
 	default:
 		t.challenge(next)
@@ -108,12 +107,10 @@ func (t *Target) checkProof(c *controller) {
 	t.arbitrateSoon(s)
 	switch {
 	case c.grantIs(grantAsked):
-	case rule.Off("N3_ANY_AER") && c.grantIs(grantWanted):
-	case rule.Off("N3_CHALLENGE") && s.grant.state == grantHeld:
 	default:
 		return
 	}
-	if late := t.now-s.grant.sinceNs > proofMaxNs; late && !rule.Off("N1_PROOF") {
+	if late := t.now-s.grant.sinceNs > proofMaxNs; late {
 		t.dropHeld(c)
 	}
 	t.setReadOnly(c, false)
@@ -135,15 +132,12 @@ func (t *Target) setReadOnly(c *controller, readOnly bool) {
 // Those writes wait for the next grant.
 func (t *Target) revoke(s *subsystem) {
 	c := s.grant.controller
-	if c == nil || (rule.Off("N4_CHALLENGE") && s.grant.state == grantAsked) {
+	if c == nil {
 		return
 	}
 	s.grant = grant{}
 	t.grants--
 	t.arbitrateSoon(s)
-	if rule.Off("N5_REVOKE") {
-		return
-	}
 	for _, cmd := range c.commands {
 		if cmd.discard != nil {
 			t.drop(cmd)
@@ -172,7 +166,5 @@ func (t *Target) revokeAll() {
 
 // ClockJumped says that the machine may have been paused without its clock showing it (N4).
 func (t *Target) ClockJumped() {
-	if !rule.Off("N4_JUMP") {
-		t.revokeAll()
-	}
+	t.revokeAll()
 }

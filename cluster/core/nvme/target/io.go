@@ -42,7 +42,7 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 		status = nvme.HostDetached
 	case c.subsystem.ended:
 		status = nvme.AccessDenied
-	case c.ana == nvme.Inaccessible && !rule.Off("N1_OWNER"):
+	case c.ana == nvme.Inaccessible:
 		status = nvme.PathInaccessible
 	case status == nvme.Success && r.needsGrant() && c.events.declinesANA():
 		status = nvme.WriteProtected // after a path error, the host would retry forever
@@ -62,11 +62,11 @@ func (t *Target) ioCommand(c *controller, entry *nvme.Command, data []byte, read
 	switch writes := r.needsGrant(); {
 	case v.Epoch == 0:
 		t.drop(cmd)
-	case writes && !c.grantIs(grantHeld) && !rule.Off("N2_GRANT"):
+	case writes && !c.grantIs(grantHeld):
 		t.hold(cmd, r.Data)
-	case writes && t.now-readNs > pauseMaxNs && !rule.Off("N1_LATE"):
+	case writes && t.now-readNs > pauseMaxNs:
 		t.hold(cmd, r.Data)
-	case writes && t.now-c.heardNs > silenceMaxNs && !rule.Off("N4_SILENCE"):
+	case writes && t.now-c.heardNs > silenceMaxNs:
 		t.hold(cmd, r.Data)
 	default:
 		t.execute(cmd, r.Data)
@@ -92,7 +92,7 @@ func (t *Target) execute(cmd *command, data []byte) {
 func (t *Target) refuseRange(c *controller, id uint16, end uint64) {
 	t.barriers.await(c.io, func() {
 		status := nvme.OutOfRange
-		if end <= c.subsystem.volume.Bytes && !rule.Off("N9_RANGE") {
+		if end <= c.subsystem.volume.Bytes {
 			status = nvme.InternalPathError
 		}
 		t.respond(c.io, id, status, 0)
@@ -144,9 +144,6 @@ func (t *Target) newCommand(c *controller, id uint16, r *Request) *command {
 	cmd.request.Data = nil
 	cmd.deadline.fire = func() { t.expire(cmd) }
 	t.timers.set(&cmd.deadline, t.now+commandMaxNs)
-	if rule.Off("N6_DEADLINE") {
-		t.timers.stop(&cmd.deadline)
-	}
 	c.commands = append(c.commands, cmd)
 	return cmd
 }
@@ -231,9 +228,6 @@ func (t *Target) drop(cmd *command) {
 	t.cancel(cmd)
 	cmd.dropped = true
 	atNs := min(cmd.deadline.atNs, t.now+retryDelayNs)
-	if rule.Off("N6_DELAY") {
-		atNs = t.now
-	}
 	t.timers.set(&cmd.deadline, atNs)
 }
 
@@ -250,9 +244,7 @@ func (t *Target) forget(cmd *command) {
 
 // cancel ensures that nothing more of a command is admitted (N5), and ignores its further results.
 func (t *Target) cancel(cmd *command) {
-	if !rule.Off("N5_COMPLETE") {
-		t.withdraw(cmd)
-	}
+	t.withdraw(cmd)
 	for _, handle := range cmd.handles {
 		delete(t.submitted, handle)
 	}

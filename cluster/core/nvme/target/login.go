@@ -1,9 +1,6 @@
 package target
 
-import (
-	"clade/cluster/core/nvme"
-	"clade/raid/rule"
-)
+import "clade/cluster/core/nvme"
 
 const (
 	loginMaxNs = 15 * second
@@ -121,7 +118,7 @@ func (t *Target) connectIO(q *conn, id uint16, x *nvme.Connect) {
 func (t *Target) acceptConnect(q *conn, id uint16, c *controller) {
 	q.login.controller = c
 	q.login.previousIO = c.io
-	exempt := c.subsystem.Key.IsZero() || (q.queue != 0 && rule.Off("N11_QUEUE"))
+	exempt := c.subsystem.Key.IsZero()
 	if !exempt {
 		q.login.step = awaitNegotiate
 		t.respond(q, id, nvme.Success, uint64(c.id)|nvme.ConnectAuthenticate)

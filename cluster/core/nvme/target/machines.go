@@ -6,7 +6,6 @@ import (
 	"slices"
 
 	"clade/cluster/core/nvme"
-	"clade/raid/rule"
 )
 
 // The clone of a virtual machine has the original's NQN and key, and would corrupt its file system.
@@ -101,14 +100,14 @@ func (t *Target) admitMachine(c *controller, q *conn) bool {
 	s := c.subsystem
 	t.yieldToPeers(s)
 	connected := s.sessions()
-	if len(connected) == 0 && !rule.Off("N13_PEERS") {
+	if len(connected) == 0 {
 		connected, _ = t.peerSessions(s)
 	}
-	if len(connected) == 0 && t.now < s.rivals.winnerUntilNs && !rule.Off("N13_STALL") {
+	if len(connected) == 0 && t.now < s.rivals.winnerUntilNs {
 		connected = []nvme.Session{s.rivals.winner}
 	}
 	x := c.session(q, nvme.SessionLive)
-	if len(connected) == 0 || slices.ContainsFunc(connected, x.SameMachine) || rule.Off("N13_MACHINE") {
+	if len(connected) == 0 || slices.ContainsFunc(connected, x.SameMachine) {
 		return true
 	}
 	t.recordRival(c, q, connected[0])
@@ -119,7 +118,7 @@ func (t *Target) admitMachine(c *controller, q *conn) bool {
 func (t *Target) yieldToPeers(s *subsystem) {
 	winners, outranks := t.peerSessions(s)
 	wins := func(x nvme.Session) bool { return slices.ContainsFunc(winners, x.SameMachine) }
-	if !outranks || s.ended || slices.ContainsFunc(s.sessions(), wins) || rule.Off("N13_YIELD") {
+	if !outranks || s.ended || slices.ContainsFunc(s.sessions(), wins) {
 		return
 	}
 	for _, c := range s.controllers {

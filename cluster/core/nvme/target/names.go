@@ -9,7 +9,6 @@ import (
 
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/rule"
 )
 
 // NQNPrefix begins the name of every subsystem.
@@ -19,11 +18,7 @@ const NQNPrefix = "nqn.2026-01.clade:"
 // writes. So a detach, a rollback or a recovery of the cluster ends the name permanently (N8).
 func NQN(cluster [16]byte, v *Volume, a *Attachment) string {
 	host := sha256.Sum256([]byte(a.HostNQN)) // one command can attach several hosts
-	name := fmt.Sprintf("%s%x:%d:%x", NQNPrefix, cluster, v.ID, host[:8])
-	if rule.Off("N8") {
-		return name
-	}
-	return fmt.Sprintf("%s:%d:%d", name, a.Index, v.Rollbacks)
+	return fmt.Sprintf("%s%x:%d:%x:%d:%d", NQNPrefix, cluster, v.ID, host[:8], a.Index, v.Rollbacks)
 }
 
 // NQNOf is NQN for an entry of a volume's Access.Hosts that uses NVMe.

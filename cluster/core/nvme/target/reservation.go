@@ -1,9 +1,6 @@
 package target
 
-import (
-	"clade/cluster/core/nvme"
-	"clade/raid/rule"
-)
+import "clade/cluster/core/nvme"
 
 // The node decides and enforces reservations (front/reservation.go). The target treats their
 // commands like writes (N16): an abandoned Register could otherwise arrive late, and undo a fence.
@@ -11,13 +8,7 @@ import (
 // that has failed there either shows in the report, or never takes effect.
 
 func (r *Request) needsGrant() bool {
-	if r.Op != OpReservation {
-		return r.Op == OpWrite
-	}
-	if r.Reservation.Action.Reports() {
-		return !rule.Off("N16_REPORT")
-	}
-	return !rule.Off("N16_GRANT")
+	return r.Op == OpWrite || r.Op == OpReservation
 }
 
 func decodeReservation(c *controller, entry *nvme.Command, data []byte) (Request, nvme.Status) {
@@ -29,9 +20,6 @@ func decodeReservation(c *controller, entry *nvme.Command, data []byte) (Request
 // abortPreempted ends what a host had sent before it lost its registration, unless that has been
 // admitted (N18). Its other reservation commands continue, so that it learns who has won.
 func (t *Target) abortPreempted(s *subsystem) {
-	if rule.Off("N18_ABORT") {
-		return
-	}
 	t.revoke(s)
 	for _, c := range s.controllers {
 		for _, cmd := range c.commands {

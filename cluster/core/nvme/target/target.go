@@ -85,7 +85,7 @@ func New(cfg Config, node Node) *Target {
 func (t *Target) advance(nowNs int64) {
 	paused := nowNs-t.now > pauseMaxNs
 	t.now = max(t.now, nowNs)
-	if paused && !rule.Off("N4_PAUSE") {
+	if paused {
 		t.revokeAll()
 	}
 	t.timers.run(t.now)

@@ -3,8 +3,6 @@ package target
 import (
 	"net/netip"
 	"slices"
-
-	"clade/raid/rule"
 )
 
 // UntrustedMax bounds the connections that have not logged in to a subsystem (N11).
@@ -22,7 +20,7 @@ func (p *untrustedPool) add(q *conn) (evicted *conn) {
 	if p.counts == nil {
 		p.counts = map[netip.Addr]int{}
 	}
-	if len(p.conns) >= UntrustedMax && !rule.Off("N11_FLOOD") {
+	if len(p.conns) >= UntrustedMax {
 		evicted = slices.MaxFunc(p.conns, func(a, b *conn) int { return p.counts[a.from] - p.counts[b.from] })
 		if p.counts[q.from] == p.counts[evicted.from] {
 			return q

@@ -119,7 +119,7 @@ func (t *Target) SetVolume(nowNs int64, state Volume) {
 	newEpoch := v.Epoch != previous.Epoch
 	fenced := v.Fence != previous.Fence
 	for _, s := range v.subsystems {
-		if (newEpoch && !rule.Off("N4_EPOCH")) || (fenced && !rule.Off("N10_MASK")) {
+		if newEpoch || fenced {
 			t.interrupt(s)
 		}
 		t.updateANA(s)
@@ -182,9 +182,6 @@ func (t *Target) endSubsystem(s *subsystem) {
 	delete(t.subsystems, s.nqn)
 	t.directory.remove(s)
 	t.entriesChanged(s)
-	if rule.Off("N10_ENDED") {
-		return
-	}
 	s.ended = true
 	t.presence.end(s)
 	t.interrupt(s)
@@ -203,9 +200,7 @@ func (t *Target) SetLease(nowNs int64, valid bool) {
 		return
 	}
 	t.leased = valid
-	if !rule.Off("N4_LEASE") {
-		t.eachSubsystem(t.interrupt)
-	}
+	t.eachSubsystem(t.interrupt)
 	t.eachSubsystem(t.updateANA)
 }
 
@@ -234,7 +229,7 @@ func (t *Target) announceNamespace(s *subsystem) {
 // repeatSize makes hosts scan the owner's path again. Linux takes the size from the path that it
 // scanned last, and disables the paths that differ (N9).
 func (t *Target) repeatSize(v *volume) {
-	if v.Epoch != 0 && !rule.Off("N9_REPEAT") {
+	if v.Epoch != 0 {
 		t.announceSize(v)
 	}
 }

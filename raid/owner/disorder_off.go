@@ -1,6 +1,0 @@
-//go:build !mutation
-
-package owner
-
-// disorder does nothing outside mutation builds.
-func disorder(*Owner) {}
