@@ -31,7 +31,7 @@ var errorKinds = []error{
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	effective := map[string]int{}
 	levels := []struct{ level, seeds int }{
-		{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}, {14, 60},
+		{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}, {14, 60}, {15, 60},
 	}
 	for _, c := range levels {
 		var digests []string
@@ -66,7 +66,7 @@ func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 				"Never regenerate these digests: put the change behind a capability of a new feature level.")
 		})
 	}
-	fields, err := os.ReadFile("testdata/fields-level14.txt")
+	fields, err := os.ReadFile("testdata/fields-level15.txt")
 	if err != nil {
 		t.Fatal(err)
 	}
