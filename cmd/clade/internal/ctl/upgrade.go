@@ -90,6 +90,9 @@ var finishBrings = map[int][]string{
 		"status warns if a replaced node has lost its alert command, metrics or HTTPS API",
 		"after a machine is restored from an image, its volumes wait for the disks with the current data",
 	},
+	16: {
+		"protection of volumes against deletion: clade volume protect",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.
