@@ -60,7 +60,11 @@ func (a *application) later(f func()) {
 		thinkNs = 100 * us
 	}
 	a.w.sched.after(a.rnd.delay(thinkNs), func() {
-		if !a.w.clients[0].sessions[0].stopped {
+		switch {
+		case a.w.clients[0].sessions[0].stopped:
+		case a.w.inject.hostsIdle:
+			a.later(f)
+		default:
 			f()
 		}
 	})

@@ -182,6 +182,10 @@ func (s *session) submit() {
 	if s.stopped {
 		return
 	}
+	if s.c.w.inject.hostsIdle {
+		s.later(s.submit)
+		return
+	}
 	s.begin(s.choose())
 }
 

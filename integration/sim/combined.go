@@ -249,6 +249,9 @@ func (w *world) playCombined() {
 	if has(featReserve) {
 		w.fabric.startReservers()
 	}
+	if has(featCuts) {
+		w.powerCuts()
+	}
 	if has(featRecover) {
 		w.sleep(w.shape.safetyNs / 3)
 		w.prolong()
@@ -295,4 +298,7 @@ func (w *world) playCombined() {
 		newPredictor(w).round()
 	}
 	w.demandSpace()
+	if has(featCuts) {
+		w.mayLoseWrites()
+	}
 }

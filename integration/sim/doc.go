@@ -29,6 +29,7 @@
 //	predict   predictions.go
 //	nvme      nvme*.go, also for nosan
 //	restore   restore*.go, image.go
+//	caches    cache.go, powercut*.go, also for images
 //	reserve   reservations.go, reservations_check.go
 //
 // Most other features have a file of their name.

@@ -29,6 +29,7 @@ type hostDisk struct {
 	rotten      bool  // sectors have gone bad
 	rottenImage bool
 	restored    bool // from an image
+	lostWrites  bool // that it had acknowledged as flushed
 }
 
 // errCrashed is the error of a device whose process has ended, errGone of one that was pulled out, errDeaf of one whose reads fail for a while.
@@ -48,6 +49,7 @@ type gate struct {
 	deaf bool // reads fail
 
 	queue diskQueue
+	cache *driveCache // nil: the drive honours flushes
 }
 
 func (g *gate) pass() error {
@@ -88,6 +90,7 @@ func (g *gate) WriteAt(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	g.queue.write(len(p))
+	g.cache.record(p, off)
 	return g.Device.WriteAt(p, off)
 }
 
@@ -96,6 +99,7 @@ func (g *gate) WriteThrough(p []byte, off int64) (int, error) {
 		return 0, err
 	}
 	g.queue.access(len(p))
+	g.cache.record(p, off)
 	return g.Device.WriteThrough(p, off)
 }
 
@@ -140,7 +144,7 @@ func (d *hostDisk) powerLoss() { d.dev.Crash() }
 // check runs store.Check on what a crash has left: only sometimes, because it takes real time. One torn superblock of two is no damage.
 func (d *hostDisk) check() {
 	w := d.h.w
-	if d.gate.gone || w.atlas.victim(d.h.index) || !w.rnd.chance(0.2) {
+	if d.gate.gone || d.lostWrites || w.atlas.victim(d.h.index) || !w.rnd.chance(0.2) {
 		return
 	}
 	rep, err := store.Check(d.dev, nil)

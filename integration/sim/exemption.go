@@ -57,6 +57,7 @@ const (
 	damagedImage
 	rewoundClone
 	rewoundListing
+	lostMap
 	exemptionKinds
 )
 
@@ -98,7 +99,7 @@ var exemptionNames = [exemptionKinds]string{
 	dueToGrow:            "pool was due to grow before it was defragmented",
 	lateZeros:            "write of zeros is answered after a reservation's fence",
 	thawedAnswer:         "thawed owner answers a write after its successor's fence",
-	twoHistories:         "only ledgers judge a restore that may have forked",
+	twoHistories:         "only ledgers judge a restore or a cut that may lose writes",
 	replacedEvidence:     "a spare has replaced a disk with newer writes",
 	remadeImage:          "restored disk repeats a migration that has ended",
 	supersededEvidence:   "newer writes are on a node that refuses to start",
@@ -107,6 +108,7 @@ var exemptionNames = [exemptionKinds]string{
 	damagedImage:         "volume is given up because its images report damage",
 	rewoundClone:         "clone is rewound to an origin that may be deleted",
 	rewoundListing:       "rewind may restore a snapshot that was never listed",
+	lostMap:              "more than m lost caches cost a part of a block map",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -29,12 +29,19 @@ var usualPercent = map[exemption]float64{
 // restorePercent replaces usualPercent for seeds with restores, most of which may fork.
 var restorePercent = map[exemption]float64{remadeVolume: 30, untrustedDisk: 35, twoHistories: 80, needsBackup: 15}
 
+// cutPercent does the same for seeds with lost caches or images, some of which end with a loss.
+var cutPercent = map[exemption]float64{repeatedAnswer: 15, stoppedClock: 25, remadeVolume: 75, deletedVolume: 35,
+	laterMember: 15, untrustedDisk: 75, twoHistories: 40, lostMap: 15, lostData: 15}
+
 // boundPercent returns the bound of an exemption in runs that must have some features. If the
 // exemption needs a feature that one seed in four draws, it becomes four times as common.
 func boundPercent(e exemption, required featureSet) float64 {
 	bounds := usualPercent
 	if required.has(featRestore) {
 		bounds = restorePercent
+	}
+	if required.has(featCuts) {
+		bounds = cutPercent
 	}
 	percent := cmp.Or(bounds[e], rarePercent)
 	for _, f := range features {

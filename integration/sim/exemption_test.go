@@ -244,6 +244,12 @@ var finalExemptions = map[exemption]exemptionCase{
 		}
 		return excused(4, 1, forever) || excused(5, 0, forever) || excused(5, 1, 0)
 	}),
+	lostMap: predicateCase(func(b *badState, legal bool) bool {
+		if legal {
+			return (&overwriter{w: b.w, mapped: true, mayLose: true}).mayLoseMap()
+		}
+		return (&overwriter{w: b.w, mapped: true}).mayLoseMap() || (&overwriter{w: b.w, mayLose: true}).mayLoseMap()
+	}),
 	needsBackup: predicateCase(func(b *badState, legal bool) bool {
 		return (&ledger{w: b.w, intact: !legal}).mayNeedBackup()
 	}),

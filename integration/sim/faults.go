@@ -45,6 +45,10 @@ type injector struct {
 	calm    bool     // a lie is out
 	undo    []func() // heals what is still broken, oldest first
 	moves   *mover   // nil: no command about moves was typed
+
+	open      []func() // the part of undo that ends faults
+	hostsIdle bool     // hosts send no new requests
+	without   cutKinds // what power cuts must not do
 }
 
 func (j *injector) start() {
@@ -76,6 +80,15 @@ func (j *injector) stop() {
 	j.undo = nil
 }
 
+// pause ends the faults that last, and injects no others until calm is reset.
+func (j *injector) pause() {
+	j.calm = true
+	for _, end := range j.open {
+		end()
+	}
+	j.open = nil
+}
+
 // lasting applies a fault now and ends it after a while, or at the end of the safety phase.
 func (j *injector) lasting(ns int64, apply, heal func()) {
 	apply()
@@ -86,7 +99,7 @@ func (j *injector) lasting(ns int64, apply, heal func()) {
 			heal()
 		}
 	}
-	j.undo = append(j.undo, once)
+	j.undo, j.open = append(j.undo, once), append(j.open, once)
 	j.w.sched.after(ns, once)
 }
 

@@ -36,6 +36,8 @@ const (
 	featThrottle
 	featReserve
 	featRestore
+	featCaches
+	featImages
 )
 
 // has reports whether the set contains any of some features.
@@ -78,6 +80,8 @@ var features = []feature{
 	{featThrottle, "throttle", 0.25, addFaults(1, faultThrottle), namesOf(faultThrottle)},
 	{featReserve, "reserve", 0.3, addReservations, []string{"NVMe reservation conflict"}},
 	{featRestore, "restore", 0, addRestores, []string{imageRestored}},
+	{featCaches, "caches", 0, addCuts, []string{cacheLost}},
+	{featImages, "images", 0, addCuts, []string{imageInRun}},
 }
 
 // exclusions lists the pairs that cannot run: one with any of others. These are limits of the
@@ -105,6 +109,9 @@ var exclusions = []struct {
 	{featRestore,
 		^(featRestore | featMachines | featRacks | featSpare | featMove | featHardDisks | featNVMe | featNoSAN),
 		"their checkers assume a single history"},
+	{featCuts, featSpare | featDamage | featForce | featRecover, "together they may exceed the redundancy"},
+	{featCuts, featControl | featAccess | featReserve | featFull, "reads and writes after a cut must not be refused"},
+	{featCuts, featMembers | featRecreate | featPredict, "a cut expects the same nodes and volumes throughout"},
 }
 
 // conflict returns why a set cannot run, or nil.

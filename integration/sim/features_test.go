@@ -12,12 +12,25 @@ var (
 	onlyFlag    = flag.Bool("only", false, "TestSeed, TestManySeeds: seeds add no features to those of the flags")
 	pairsFlag   = flag.Bool("pairs", false, "TestManySeeds: fail unless every permitted pair of features has met")
 	featureFlag = map[featureSet]*bool{}
+	withoutFlag cutKinds
 )
 
 func init() {
 	for _, x := range features {
 		featureFlag[x.id] = flag.Bool(x.name, false, "TestSeed, TestManySeeds: every run has this feature")
 	}
+	flag.Func("without", "power cuts do none of these: "+strings.Join(cutKindNames, ","), parseWithout)
+}
+
+func parseWithout(list string) error {
+	for name := range strings.SplitSeq(list, ",") {
+		i := slices.Index(cutKindNames, name)
+		if i < 0 {
+			return fmt.Errorf("there is no %q", name)
+		}
+		withoutFlag |= 1 << i
+	}
+	return nil
 }
 
 func flaggedFeatures() (set featureSet) {

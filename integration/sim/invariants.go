@@ -31,6 +31,7 @@ type invariants struct {
 	begun     map[raid.VolumeID]raid.Epoch // of a volume that was forced, or whose cluster was founded anew: the last epoch of before
 	forcedIn  map[raid.VolumeID]raid.Epoch // the last epoch that began with too few disks
 	wholeNs   map[raid.VolumeID]int64      // when all disks were in sync last
+	wiped     []wipe                       // since the last power cut
 }
 
 type ownerKey struct {

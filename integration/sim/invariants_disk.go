@@ -270,6 +270,7 @@ func (c *invariants) stepped(d *driver, reqs []asked, replies []raid.DiskReply) 
 			c.w.fail("I11: disk %d volume %d takes record %d:%d of stream %d, it has started %d", s.disk, s.vol, q.Epoch, q.seq, q.Stream, s.view.Stream)
 		}
 		if wiped {
+			c.wiped = append(c.wiped, wipe{d.hd, q.Vol})
 			c.noticed(s)
 			s.forget()
 		}

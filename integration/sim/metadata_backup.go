@@ -11,8 +11,8 @@ import (
 )
 
 // backsUp reports whether nodes write metadata backups to their disks, as real nodes do. Only runs
-// that recover the cluster or restore machines need them.
-func (s *shape) backsUp() bool { return s.recovers || s.features.has(featRestore) }
+// in which a node may lose its Raft log, or a part of it, need them.
+func (s *shape) backsUp() bool { return s.recovers || s.features.has(featRestore|featCuts) }
 
 // copyKeeper tracks the metadata backups on the disks of one process.
 type copyKeeper struct {

@@ -27,6 +27,7 @@ type moment struct {
 	doomed       bool              // it may be deleted
 	gone         bool              // it has been deleted
 
+	recheck    bool            // it has to be read again
 	unreadable bool            // a read has failed after a salvage
 	lost       map[uint64]loss // blocks about which values says nothing
 }
@@ -124,6 +125,7 @@ func (m *moments) listed(w *world, list []wire.Snapshot, askedNs int64) {
 
 // saw records a snapshot's contents, and checks that they never change.
 func (x *moment) saw(w *world, values map[uint64]uint64, how string) {
+	x.recheck = false
 	if x.values == nil {
 		x.values = values
 	}

@@ -22,7 +22,8 @@ func (c *invariants) noDiskWentBack(p *process, reports []wire.VolumeReport) {
 	for i := range reports {
 		for _, id := range reports[i].Behind {
 			counts := c.w.count.counts
-			if p.judged() && counts[imageRestored]+counts[faultNames[faultLie]] == 0 {
+			losses := counts[imageRestored] + counts[imageInRun] + counts[cacheLost] + counts[faultNames[faultLie]]
+			if p.judged() && losses == 0 {
 				c.w.fail("false alarm: node %d says that disk %d of volume %d went back in time",
 					p.index+1, id, reports[i].Vol)
 			}

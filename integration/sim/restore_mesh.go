@@ -33,7 +33,7 @@ func (h *host) replacedIn(s *membership.State) bool {
 
 // raftOptions dates the commands of runs with restores, whose histories are also compared by time.
 func (w *world) raftOptions() (opt consensus.Options) {
-	if w.shape.features.has(featRestore) {
+	if w.shape.features.has(featRestore | featCuts) {
 		opt.Observer = commandClock{w}
 	}
 	return opt

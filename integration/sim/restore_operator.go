@@ -48,17 +48,8 @@ func (r *restorer) becomesHealthy(withinNs int64) bool {
 
 func (r *restorer) awaitHealth() {
 	if !r.becomesHealthy(60 * second) {
-		r.fail("liveness: " + cmp.Or(r.unhealthy(), "hosts get no answers"))
+		r.w.failWithStatus("liveness: " + cmp.Or(r.unhealthy(), "hosts get no answers"))
 	}
-}
-
-func (r *restorer) fail(why string) {
-	for _, h := range r.w.hosts {
-		if p := h.proc; p != nil {
-			p.note("status: %+v", report.Judge(p.node.View(p.now())).Problems)
-		}
-	}
-	r.w.fail("%s", why)
 }
 
 // repair follows the advice of status until the cluster is healthy. It returns false if the restore
@@ -130,7 +121,7 @@ func (r *restorer) decide(what string) {
 	r.w.note("operator: %s", what)
 	r.w.count.hit(what)
 	if r.unattended {
-		r.fail("this restore must need no operator: " + what)
+		r.w.failWithStatus("this restore must need no operator: " + what)
 	}
 }
 
@@ -138,16 +129,16 @@ func (r *restorer) decide(what string) {
 func (r *restorer) giveUp(l *ledger, why string) bool {
 	r.decide("volume needs its backup")
 	if !l.mayNeedBackup() {
-		r.fail(fmt.Sprintf("volume %d must have a complete copy, but %s", l.vol, why))
+		r.w.failWithStatus(fmt.Sprintf("volume %d must have a complete copy, but %s", l.vol, why))
 	}
 	return false
 }
 
 func (l *ledger) mayNeedBackup() bool { return l.w.history.exempt.when(needsBackup, !l.intact) }
 
-func (r *restorer) ask(p *process, request wire.AdminRequest) (reply *wire.AdminReply) {
+func (w *world) askAndWait(p *process, request wire.AdminRequest) (reply *wire.AdminReply) {
 	p.ask(request, func(x wire.AdminReply) { reply = &x })
-	r.w.await("an answer", operatorAgainNs, func() bool { return reply != nil })
+	w.await("an answer", operatorAgainNs, func() bool { return reply != nil })
 	return reply
 }
 
@@ -159,7 +150,7 @@ func (r *restorer) forceVolumes(p *process) (possible bool) {
 		if back == nil {
 			continue
 		}
-		preview := r.ask(p, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: v.ID}).Rewind
+		preview := r.w.askAndWait(p, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: v.ID}).Rewind
 		if preview == nil {
 			continue
 		}
@@ -185,8 +176,8 @@ func (r *restorer) forceVolumes(p *process) (possible bool) {
 				l.discardRestored()
 			}
 		}
-		if reply := r.ask(p, proposal(c.CommandType(), c)); reply.Err != "" {
-			r.fail("the previewed command fails: " + reply.Err)
+		if reply := r.w.askAndWait(p, proposal(c.CommandType(), c)); reply.Err != "" {
+			r.w.failWithStatus("the previewed command fails: " + reply.Err)
 		}
 		l.forced = true
 	}

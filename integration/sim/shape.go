@@ -42,6 +42,7 @@ type initiatorShape struct {
 	scans      bool    // it reads sequentially, and writes just ahead of that
 	scatters   bool    // all requests have sectorsMax sectors; at random offsets, unless it streams
 	nvme       bool    // it uses NVMe/TCP instead of AoE
+	readsBack  bool    // it only reads, after a power cut
 }
 
 // faultKind names a fault that the simulator injects by itself, at random times.
@@ -134,6 +135,7 @@ type options struct {
 
 	features featureSet // that a seed of genCombined must have
 	only     bool       // the seed draws no others
+	without  cutKinds   // what its power cuts must not do
 }
 
 // combines reports whether the feature table shapes a run, instead of a profile or a test.

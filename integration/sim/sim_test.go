@@ -18,6 +18,8 @@ var (
 	startFlag = flag.Uint64("start", 1, "TestManySeeds: the first seed")
 	stepFlag  = flag.Uint64("step", 1, "TestManySeeds: from one seed to the next; with 6 all have the same profile")
 	linesFlag = flag.Int("lines", 400, "lines of timeline to print for a failure")
+
+	failuresFlag = flag.Int("failures", 0, "TestManySeeds: stop after this many failed seeds")
 )
 
 // modes shape a run of a seed before genCombined. Only earlierCombinations work together.
@@ -70,7 +72,7 @@ func (m modes) apply(o options) options {
 // runSeed runs one seed with all randomness under its control.
 func runSeed(t *testing.T, seed uint64, o options) *result {
 	t.Helper()
-	o.only = o.only || *onlyFlag
+	o.only, o.without = o.only || *onlyFlag, o.without|withoutFlag
 	o, err := o.require(seed, flaggedFeatures())
 	if err != nil {
 		t.Fatal(err)
@@ -221,7 +223,7 @@ func TestManySeeds(t *testing.T) {
 		if !ok || (i+1)%50 == 0 || i+1 == *seedsFlag || timeIsUp {
 			fmt.Fprintln(os.Stderr, total.line(time.Since(began)))
 		}
-		if timeIsUp {
+		if timeIsUp || (*failuresFlag > 0 && total.failed >= *failuresFlag) {
 			break
 		}
 	}
@@ -304,5 +306,7 @@ func (total *totals) line(wall time.Duration) string {
 	for _, k := range total.kinds {
 		fmt.Fprintf(&b, " %s %d,", k, total.faults[k])
 	}
-	return b.String() + " exemptions: " + total.exempt.String() + "; in runs: " + total.exemptRuns.String()
+	return b.String() + " exemptions: " + total.exempt.String() + "; in runs: " + total.exemptRuns.String() +
+		fmt.Sprintf("\n%d of %d seeds keep the usual checks to their end", total.seeds-total.exemptRuns[twoHistories],
+			total.seeds)
 }

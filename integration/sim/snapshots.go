@@ -191,7 +191,7 @@ func (k *keeper) look() {
 func (k *keeper) readNew(h *volumeHistory, list []wire.Snapshot) {
 	i := slices.IndexFunc(list, func(s wire.Snapshot) bool {
 		x := h.moments.byID[s.ID]
-		return x.values == nil && !x.unreadable
+		return (x.values == nil || x.recheck) && !x.unreadable
 	})
 	if i < 0 && len(list) > 0 && !k.w.inject.stopped && k.rnd.chance(0.2) {
 		i = k.rnd.IntN(len(list))

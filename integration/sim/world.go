@@ -115,7 +115,7 @@ func run(seed uint64, o options) *result {
 		r.flags += " -shelves"
 	}
 	if o.combines(seed) {
-		r.flags = " -only " + w.shape.features.String()
+		r.flags = " -only " + w.shape.features.String() + o.without.flag()
 		r.exercised = w.shape.features.exercised(&w.count)
 	}
 	if r.failure != "" {
@@ -159,7 +159,7 @@ func newWorld(seed uint64, o options) *world {
 	for i, s := range w.shape.initiators {
 		w.clients = append(w.clients, newClient(w, i+1, s))
 	}
-	w.inject = &injector{w: w, rnd: newRandom(seed, "faults")}
+	w.inject = &injector{w: w, rnd: newRandom(seed, "faults"), without: o.without}
 	w.operator = newOperator(w)
 	w.operator.level = cmp.Or(o.level, membership.MaxFeatureLevel)
 	return w

@@ -1,0 +1,304 @@
+package sim
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+
+	"clade/aoe/initiator"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// Some runs end with a power cut that redundancy does not cover. Seqs may then be reused, so the
+// usual checks end before it. Each volume may need one command of an operator. Afterwards:
+//
+//   - If the disks of more than m hosts have lost writes, each sector has its value from before the
+//     lost seconds, or one that was written during them. Only those blocks may be unreadable, and
+//     whatever a block map no longer reaches. Snapshots and sets are unchanged.
+//   - If the good copies have only returned late, no write is lost.
+
+// commitKnownNs is more than the time in which disks learn of a commit. Until then, a disk that
+// returns late cannot tell its batch from an unanswered one.
+const commitKnownNs = 100 * ms
+
+// lossyCut is the last power cut of a run.
+type lossyCut struct {
+	powerCut
+
+	late      bool // at most m hosts lose writes, but they start first
+	volumes   []*overwriter
+	commanded map[raid.VolumeID]bool
+}
+
+// mayLoseWrites ends a third of the runs with a lossyCut. The cluster must be at rest.
+func (w *world) mayLoseWrites() {
+	r := newRandom(w.shape.seed, "last power cut")
+	kind := pick(r, cutExcess, cutExcess, cutLate, 0, 0, 0, 0, 0, 0)
+	if kind&^w.inject.without == 0 || w.inject.without&cutData != 0 {
+		return
+	}
+	w.history.judge()
+	w.history.rolledBack, w.history.forked = true, true
+	w.operator.paused = true
+	c := &lossyCut{late: kind == cutLate, commanded: map[raid.VolumeID]bool{},
+		powerCut: powerCut{w: w, rnd: r, off: w.hosts, image: !w.shape.features.has(featCaches)}}
+	for _, s := range pick(r, w.clients...).sessions {
+		if v := w.newestState().Slot(s.vol.slot); v != nil {
+			c.volumes = append(c.volumes, newOverwriter(s, v, !c.late))
+		}
+	}
+	for range 2 { // the older data must not be written in place during the lost seconds
+		w.emptyJournals()
+	}
+	c.cutUnderLoad()
+	c.followStatus()
+	complete := true
+	for _, o := range c.volumes {
+		complete = o.audit() && complete
+	}
+	c.rereadSnapshots()
+	holes := slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool { return v.Data.Holes })
+	if complete && !holes {
+		w.verifyDisks(false)
+	}
+}
+
+func (c *lossyCut) cutUnderLoad() {
+	w, r := c.w, c.rnd
+	hosts, m := c.storageHosts(), w.newestState().Volumes[0].Data.Layout.M
+	for _, v := range w.newestState().Volumes {
+		m = min(m, v.Data.Layout.M)
+	}
+	if c.late {
+		hosts = hosts[:1+r.IntN(m)]
+	} else if r.chance(0.5) {
+		hosts = hosts[:m+1]
+	}
+	for _, h := range hosts {
+		c.data = append(c.data, h.disks...)
+	}
+	c.windowNs = c.drawWindow()
+	c.fillCaches()
+	for _, o := range c.volumes {
+		o.write()
+	}
+	w.sleep(c.windowNs + us)
+	w.note("last power cut; the good copies return late: %t", c.late)
+	c.switchOff()
+	for _, o := range c.volumes {
+		o.cutNs = w.sched.nowNs
+	}
+	for _, d := range c.data {
+		if c.late { // without the good copies, nothing could reveal a hole
+			d.loseCache(loseAll, r)
+		} else {
+			d.loseCache(c.drawPattern(), r)
+		}
+	}
+	w.sleep(second)
+	order := c.shuffled(w.hosts)
+	if c.late {
+		w.count.hit("good copy returns late")
+		w.startInOrder(slices.Concat(hosts, slices.DeleteFunc(order, c.lostData)), 3*second)
+	} else {
+		w.count.hit("more than m caches lost")
+		w.startInOrder(order, 0)
+	}
+}
+
+// followStatus runs the commands that status advises, until the cluster is healthy.
+func (c *lossyCut) followStatus() {
+	w := c.w
+	for range 4 {
+		if w.heals(5 * second) {
+			return
+		}
+		leader := w.findProcess(func(p *process) bool { return p.node.Group().IsLeader() })
+		if leader == nil {
+			continue
+		}
+		for _, v := range report.Judge(leader.node.View(leader.now())).Volumes {
+			if v.WentBack != nil && !c.commanded[v.ID] {
+				c.force(leader, v.ID, v.WentBack)
+			}
+		}
+	}
+	if !w.heals(20 * second) {
+		w.failWithStatus("liveness: after the advised commands, " + cmp.Or(w.unhealed(), "health does not last"))
+	}
+}
+
+// force runs clade volume force, and keeps the original side of a fork.
+func (c *lossyCut) force(p *process, vol raid.VolumeID, back *report.WentBack) {
+	w := c.w
+	preview := w.askAndWait(p, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: vol}).Rewind
+	if preview == nil {
+		return
+	}
+	w.note("operator: volume %d: %+v, preview %+v", vol, *back, *preview)
+	switch {
+	case len(preview.Disks) == 0:
+		w.failWithStatus(fmt.Sprintf("volume %d: the advised command refuses: %s", vol, preview.Why))
+	case c.late && !back.Forked():
+		w.failWithStatus(fmt.Sprintf("volume %d: status advises old data, although a good copy is back", vol))
+	}
+	command := &membership.KeepSide{Vol: vol, LastActive: back.LastActive, Fork: back.Fork, Rewind: preview.Disks}
+	if reply := w.askAndWait(p, proposal(command.CommandType(), command)); reply.Err != "" {
+		w.failWithStatus("the previewed command fails: " + reply.Err)
+	}
+	c.commanded[vol] = true
+	w.count.hit("command after a power cut")
+}
+
+// rereadSnapshots has the keepers and the grouper check everything again that they have read.
+func (c *lossyCut) rereadSnapshots() {
+	w, s := c.w, c.w.newestState()
+	var pending []*moment
+	for _, k := range w.operator.keepers {
+		if v := s.Slot(k.slot); v != nil {
+			h := w.history.volume(k.slot, uint64(v.ID()))
+			h.losses.rewound = !c.late
+			// The judgement has added the origins of clones, which have no ids.
+			h.moments.all = slices.DeleteFunc(h.moments.all, func(x *moment) bool { return x.id == "" })
+			for _, x := range h.moments.all {
+				x.gone, x.recheck = x.gone && !x.doomed, !x.doomed
+				pending = append(pending, x)
+			}
+		}
+	}
+	g := w.operator.grouper
+	for _, set := range s.Groups.Sets {
+		if x := g.captures[set.ID]; x != nil && x.sound {
+			x.read, x.sound = [membersMax]bool{}, false
+			g.unread = append(g.unread, x)
+		}
+	}
+	done := func() bool {
+		return (g == nil || len(g.unread) == 0) &&
+			!slices.ContainsFunc(pending, func(x *moment) bool { return x.recheck && !x.unreadable })
+	}
+	w.operator.paused = false
+	if !w.runUntil(w.sched.nowNs+5*second, done) && !w.history.exempt.when(lostMap, !c.late) {
+		w.fail("snapshots cannot be read after the power cut")
+	}
+	w.operator.paused = true
+}
+
+// overwriter is the load and the oracle of one volume during a lossyCut. It has one write open.
+type overwriter struct {
+	w       *world
+	rnd     random
+	s       *session
+	before  []byte // the whole volume
+	writes  []*ledgerEntry
+	cutNs   int64 // 0 until then
+	mapped  bool
+	mayLose bool // its writes
+}
+
+// newOverwriter writes some older data, and reads the volume.
+func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
+	w := s.c.w
+	o := &overwriter{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("overwriter", v.Slot)), s: s,
+		before: make([]byte, v.SizeBytes()), mapped: v.Pool != nil, mayLose: mayLose}
+	s.close() // the slot may have had another volume
+	for range 4 {
+		s.begin(s.writeOf(o.choosePlace(64), 64))
+	}
+	w.idle()
+	op := &initiator.Op{Kind: initiator.OpRead, Data: o.before}
+	s.begin(op)
+	if w.idle(); op.Err != nil {
+		w.fail("slot %d cannot be read: %v", v.Slot, op.Err)
+	}
+	return o
+}
+
+// choosePlace returns a sector near one of a few places, or any.
+func (o *overwriter) choosePlace(sectors uint64) uint64 {
+	last := uint64(len(o.before))/sectorBytes - sectors
+	if o.rnd.chance(0.5) {
+		return o.rnd.Uint64N(last)
+	}
+	return last/4*o.rnd.Uint64N(4) + o.rnd.Uint64N(64)
+}
+
+func (o *overwriter) write() {
+	if o.cutNs != 0 {
+		return
+	}
+	e := &ledgerEntry{sectors: pick[uint64](o.rnd, 1, 8, 8, 16), sentNs: o.w.sched.nowNs, ackedNs: forever}
+	if o.rnd.chance(0.03) {
+		e.sectors = streamSectors
+	}
+	e.lba = o.choosePlace(e.sectors) &^ pick[uint64](o.rnd, 0, sectorsEach-1)
+	op := o.s.writeOf(e.lba, e.sectors)
+	e.value = o.valueIn(op.Data, e.lba)
+	o.writes = append(o.writes, e)
+	o.s.then = func() {
+		if op.Err == nil {
+			e.ackedNs = o.w.sched.nowNs
+		}
+		o.w.sched.after(o.rnd.delay(40*ms), o.write)
+	}
+	o.s.begin(op)
+}
+
+func (o *overwriter) valueIn(sector []byte, lba uint64) uint64 {
+	return readSector(sector, uint64(position(o.s.vol.slot)), lba)
+}
+
+// allowed returns the values that a sector may have.
+func (o *overwriter) allowed(lba uint64) []uint64 {
+	values := []uint64{o.valueIn(o.before[lba*sectorBytes:], lba)}
+	for _, e := range o.writes {
+		switch {
+		case lba < e.lba || lba >= e.lba+e.sectors:
+		case !o.mayLose && e.ackedNs < o.cutNs-commitKnownNs:
+			values = []uint64{e.value}
+		default:
+			values = append(values, e.value)
+		}
+	}
+	return values
+}
+
+// audit reads the whole volume, and reports whether all of it was readable.
+func (o *overwriter) audit() (complete bool) {
+	o.s.close() // a rewind fences the hosts
+	o.w.idle()
+	if o.check(0, uint64(len(o.before))/sectorBytes) == nil {
+		return true
+	}
+	for lba := uint64(0); lba < uint64(len(o.before))/sectorBytes; lba += sectorsEach {
+		written := slices.ContainsFunc(o.writes, func(e *ledgerEntry) bool {
+			return e.lba < lba+sectorsEach && lba < e.lba+e.sectors
+		})
+		if err := o.check(lba, sectorsEach); err != nil && (!written || !o.mayLose) && !o.mayLoseMap() {
+			o.w.fail("slot %d: the power cut has made sector %d unreadable: %v", o.s.vol.slot, lba, err)
+		}
+	}
+	return false
+}
+
+func (o *overwriter) mayLoseMap() bool {
+	return o.w.history.exempt.when(lostMap, o.mapped && o.mayLose)
+}
+
+// check reads some sectors, and fails the run if one has a wrong value.
+func (o *overwriter) check(first, sectors uint64) error {
+	op := o.s.readOf(first, sectors)
+	o.s.begin(op)
+	o.w.idle()
+	for lba := first; lba < first+sectors && op.Err == nil; lba++ {
+		value, allowed := o.valueIn(op.Data[(lba-first)*sectorBytes:], lba), o.allowed(lba)
+		if !slices.Contains(allowed, value) {
+			o.w.fail("slot %d: after the power cut, sector %d has %s, but must have one of: %s",
+				o.s.vol.slot, lba, valueName(value), valueNames(allowed))
+		}
+	}
+	return op.Err
+}
