@@ -67,7 +67,7 @@ func Packages(root string) (dirs []string, err error) {
 		if err != nil {
 			return err
 		}
-		if name := entry.Name(); name == ".git" || name == "node_modules" {
+		if name := entry.Name(); entry.IsDir() && (name == ".git" || name == "node_modules") {
 			return fs.SkipDir
 		}
 		if dir, ok := strings.CutSuffix(path, "/"+File); ok {

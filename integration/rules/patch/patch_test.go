@@ -4,8 +4,10 @@ import (
 	"go/format"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 )
 
 const product = `package p
@@ -72,6 +74,17 @@ func TestHunksIgnoreCommentsAndOtherFunctions(t *testing.T) {
 		func other() bool { return true } var wrong = slices.Max([]int{1})`
 	if normalize(string(formatted)) != normalize(want) {
 		t.Errorf("got:\n%s", formatted)
+	}
+}
+
+func TestPatchesAreFoundInAWorktree(t *testing.T) {
+	root := t.TempDir()
+	tree := fstest.MapFS{".git": {}, "a/b/" + File: {}, "node_modules/c/" + File: {}} // here, .git is a file
+	if err := os.CopyFS(root, tree); err != nil {
+		t.Fatal(err)
+	}
+	if dirs, err := Packages(root); err != nil || !slices.Equal(dirs, []string{filepath.Join(root, "a/b")}) {
+		t.Errorf("found %v, %v", dirs, err)
 	}
 }
 
