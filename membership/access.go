@@ -30,6 +30,8 @@ type Access struct {
 	// Feature level 15.
 	Unregistered []Unregistered `json:"unregistered,omitempty"` // oldest first
 	Detached     Hosts          `json:"detached,omitempty"`     // only names; see MayUnfence
+
+	Former FormerAttachments `json:"former,omitzero"` // feature level 16
 }
 
 // Admits reports whether the host with the given address may use the volume.
@@ -128,7 +130,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 		return Result{Err: ErrOvertaken}
 	case c.Everybody: // this also ends the attachments, so it counts in both directions
 		w.Access.Restricted, w.Access.Hosts, w.Access.Detached = false, nil, nil
-		w.Access.ShutOut = s.Applied
+		w.Access.ShutOut, w.Access.Former = s.Applied, s.formerAfter(was, nil)
 	case c.Exclusive && len(others) > 0:
 		return void("volume %s is %w: it is attached to %s; detach first", s.VolumeName(c.Vol),
 			ErrInUse, strings.Join(others.Names(), ", "))
@@ -215,6 +217,7 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 		w.Access.Hosts = was.Hosts.without(c.Hosts...)
 	}
 	w.Access.Detached = s.unfenceable(v, c)
+	w.Access.Former = s.formerAfter(was, w.Access.Hosts)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

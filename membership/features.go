@@ -124,6 +124,8 @@ const (
 	CapFenceEvidence Capability = 15 // reservations remember preempted hosts; corrections to Replace
 	CapFenceTokens   Capability = 15 // tokens that are limited to fencing
 	CapDuties        Capability = 15 // nodes record which optional services they run
+
+	CapFormerHosts Capability = 16 // Access.Former
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -250,6 +250,7 @@ func (c *HostRemove) apply(s *State, _ Header) Result {
 	}
 	s.Hosts = s.Hosts.without(c.Name)
 	s.forgetDetached(c.Name)
+	s.forgetFormer(c.Name)
 	return Result{}
 }
 

@@ -217,6 +217,9 @@ type VolumeStatus struct {
 	Attached []string     `json:"attached"`        // names of the hosts that may
 	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
 
+	// The hosts that have lost an attachment; missing: the cluster has not recorded them all.
+	FormerHosts []string `json:"former_hosts,omitzero"`
+
 	// The nodes that are up and could serve its hosts; missing: those with a working SAN path.
 	PossibleOwners []raid.NodeID `json:"possible_owners,omitzero"`
 

@@ -6,6 +6,8 @@ import (
 	"io"
 	"slices"
 	"strings"
+
+	"clade/cluster/refusal"
 )
 
 // backend gathers evidence and changes access. The agent draws the conclusions.
@@ -30,6 +32,7 @@ type evidence struct {
 	isSelf   bool // the host is this machine
 	mayWrite bool
 	fenced   bool // its access was revoked, rather than never granted or merely cleared
+	stranger bool // it is known never to have had access
 	used     bool // it is this machine, and may have written to the volume since its boot
 }
 
@@ -71,7 +74,7 @@ func errStale(host, volume string) error {
 // off also excludes a host that seems fenced: an earlier attempt may have ended before the host's
 // last writes did.
 func (a *agent) off(ctx context.Context) error {
-	before, err := a.inspect(ctx, a.host)
+	before, err := a.inspectUser(ctx)
 	if err != nil {
 		return err
 	}
@@ -91,6 +94,17 @@ func (a *agent) off(ctx context.Context) error {
 	a.warnOfUnlisted(ctx)
 	fmt.Fprintln(a.out, "Success: OFF")
 	return nil
+}
+
+// inspectUser fails for a host that has never used the volumes. Its name is probably mistyped, and
+// calling it fenced would let the cluster take over from the host that was meant.
+func (a *agent) inspectUser(ctx context.Context) ([]evidence, error) {
+	all, err := a.inspect(ctx, a.host)
+	if err == nil && len(all) > 0 && !slices.ContainsFunc(all, func(e evidence) bool { return !e.stranger }) {
+		err = fmt.Errorf("host %s was never attached to these volumes; correct its name, or run: %s", a.host,
+			refusal.Command("volume", "attach", all[0].volume, a.host))
+	}
+	return all, err
 }
 
 func (a *agent) status(ctx context.Context) error {
@@ -118,6 +132,9 @@ func (a *agent) monitor(ctx context.Context) error {
 		return err
 	}
 	a.warnOfUnlisted(ctx)
+	if fault := watchdogFault(); fault != "" && len(own) > 0 {
+		fmt.Fprintf(a.errOut, "warning: this host would not reset after a fence: %s\n", fault)
+	}
 	return nil
 }
 

@@ -69,6 +69,79 @@ var stories = []struct{ name, backends, text string }{
 		b monitor => 1
 		a status -n b => 2
 		a off -n b => 0`},
+	{"a fenced host resets although it has mounted nothing", "api reservation older", allOn + `
+		unmount
+		a off -n b => 0
+		b check => 2`},
+	{"an idle volume is detached", "api reservation", allOn + `
+		unmount
+		detach b v2
+		b check => 0
+		mount
+		b check => 2`},
+	{"all hosts lose their last volume", "api reservation", allOn + `
+		unmount
+		detach a
+		detach b
+		detach c
+		b check => 0
+		mount
+		b check => 2`},
+	{"a volume is retired", "api reservation", allOn + `
+		b on -n b --volumes v1 => 0
+		detach b v2
+		disconnect
+		b check => 0
+		mount
+		b check => 2 has to restart
+		disconnect
+		a off -n b --volumes v1 => 0
+		b check => 2`},
+	{"a retired volume returns", "api", allOn + `
+		b on -n b --volumes v1 => 0
+		detach b v2
+		b on -n b => 1 restart it
+		attach b v2
+		b on -n b => 0
+		detach b v2
+		b check => 2`},
+	{"two fence devices", "api", `
+		b on -n b --volumes v1 => 0
+		b on -n b --volumes v2 => 0
+		detach b v1
+		b check => 2`},
+	{"a volume is renamed", "api", allOn + `
+		rename-v1
+		a monitor => 1 which was the name of e7.1
+		a off -n b => 0
+		writers ac
+		reboot a
+		a off -n c => 1 no volume`},
+	{"a name passes to another volume", "api", allOn + `
+		rename-v1
+		create-v1
+		a on -n a => 0
+		a off -n b => 0
+		writers ac
+		b check => 2
+		b on -n b --volumes v1 => 1 restart it
+		detach a old
+		a off -n c => 1
+		detach c old
+		a on -n a => 0
+		a check => 0
+		a monitor => 0
+		a off -n c => 0
+		writers a`},
+	{"a host that was never attached", "api", allOn + `
+		add-host d
+		a off -n d => 1 never attached
+		a off -n d => 1 never attached
+		a off -n b => 0
+		c off -n b => 0
+		a off -n d => 1 never attached
+		attach d v1
+		a off -n d => 0`},
 	{"an administrator unfences", "api", allOn + `
 		a off -n b => 0
 		laptop on -n b => 0

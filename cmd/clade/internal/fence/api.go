@@ -1,7 +1,6 @@
 package fence
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +15,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/volref"
 	"clade/cluster/host/machine"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/ctl"
@@ -98,18 +96,6 @@ func (a *apiBackend) ownHost(s *report.LocalStatus) (*report.HostStatus, error) 
 	return found, nil
 }
 
-// lookups returns the agent's volumes as the status spells them.
-func (a *apiBackend) lookups() []string {
-	out := slices.Clone(a.volumes)
-	for i, name := range out {
-		address, err := volref.ParseAddress(name)
-		if err == nil {
-			out[i] = address.String()
-		}
-	}
-	return out
-}
-
 // current gives a step a status with all committed changes. Even a node with a valid lease may
 // lag, and then resolve a name to the wrong volume, or report an attached host as fenced.
 func (a *apiBackend) current(ctx context.Context, do step) error {
@@ -129,27 +115,8 @@ func (a *apiBackend) current(ctx context.Context, do step) error {
 	})
 }
 
-// find returns the agent's volumes, sorted by id: two hosts that fence each other then meet at the
-// same volume first, where one of them loses.
-func (a *apiBackend) find(s *report.LocalStatus) (out []*report.VolumeStatus, _ error) {
-	a.names = nil
-	for _, name := range a.volumes {
-		v, err := ctl.FindVolume(s, name, volref.Commands)
-		if refusal.CodeOf(err) == refusal.NotFound { // its advice assumes that s lists all volumes
-			err = fmt.Errorf("there is no volume %q; see: clade volume list", name)
-		}
-		if err != nil {
-			return nil, err
-		}
-		out = append(out, v)
-		a.names = append(a.names, v.Name)
-	}
-	slices.SortFunc(out, func(x, y *report.VolumeStatus) int { return cmp.Compare(x.ID, y.ID) })
-	return out, nil
-}
-
 // subject returns the host, by its whole name, and the volumes.
-func (a *apiBackend) subject(s *report.LocalStatus, host string) (*report.HostStatus, []*report.VolumeStatus, error) {
+func (a *apiBackend) subject(s *report.LocalStatus, host string) (*report.HostStatus, []listedVolume, error) {
 	h := hostNamed(s, host)
 	if h == nil {
 		return nil, nil, fmt.Errorf("there is no host %q; see: clade host list", host)
@@ -178,9 +145,9 @@ func (a *apiBackend) sender(s *report.LocalStatus, victim string) (string, error
 	return "", err
 }
 
-func (a *apiBackend) recorded(s *report.LocalStatus, host string, v *report.VolumeStatus) bool {
+func (a *apiBackend) recorded(s *report.LocalStatus, host string, v listedVolume) bool {
 	return slices.ContainsFunc(a.kept, func(r record) bool {
-		return r.UUID == s.Cluster && r.Host == host && slices.Contains(r.Volumes, v.ID)
+		return r.UUID == s.Cluster && r.Host == host && r.has(v.ID)
 	})
 }
 
@@ -194,8 +161,10 @@ func (a *apiBackend) inspect(ctx context.Context, host string) (all []evidence, 
 		h, volumes, err := a.subject(s, host)
 		self, _ := a.ownHost(s) // exclude reports an ambiguous name
 		for _, v := range volumes {
-			e := evidence{volume: v.Address, isSelf: h == self || hasNQN(h), mayWrite: admits(v, h.Name)}
+			e := evidence{volume: v.Address, isSelf: h == self || hasNQN(h)}
+			e.mayWrite = admits(v.VolumeStatus, h.Name)
 			e.fenced = !e.mayWrite
+			e.stranger = neverAttached(v.VolumeStatus, h.Name)
 			e.used = a.recorded(s, h.Name, v) || (e.fenced && a.isLocal(s, h) && mountedOverAoE(v))
 			all = append(all, e)
 		}
@@ -207,7 +176,7 @@ func (a *apiBackend) inspect(ctx context.Context, host string) (all []evidence, 
 // admit attaches the host. If that is this machine, it also connects the volumes that use NVMe/TCP.
 // An earlier record stays until then, because it shows that the previous devices are dead.
 func (a *apiBackend) admit(ctx context.Context, host string) error {
-	own := record{Subsystems: map[raid.VolumeID]string{}}
+	own := record{Subsystems: map[raid.VolumeID]string{}, Listed: map[raid.VolumeID][]string{}}
 	var listeners []string
 	err := a.current(ctx, func(ctx context.Context, node *client.Client, s *report.LocalStatus) error {
 		listeners = s.NVMeAddresses()
@@ -225,7 +194,7 @@ func (a *apiBackend) admit(ctx context.Context, host string) error {
 	if err := connect(ctx, listeners, slices.Sorted(maps.Values(own.Subsystems)), a.keyFile); err != nil {
 		return fmt.Errorf("host %s is attached, but not connected: %w", host, err)
 	}
-	return a.records.keep(own)
+	return a.records.supersede(a.kept, own, a.volumes)
 }
 
 // attach adds each volume to own if the host is this machine. It never forces: a volume that is
@@ -254,7 +223,7 @@ func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.
 	for _, v := range volumes {
 		id, opt := api.VolumeByID(uint64(v.ID)), api.AttachOptions{NVMe: overNVMe}
 		if a.recorded(s, h.Name, v) {
-			if !admits(v, h.Name) {
+			if !admits(v.VolumeStatus, h.Name) {
 				return errStale(h.Name, v.Address)
 			}
 			opt.Seen = s.Applied // so that the attach cannot undo a later fence
@@ -268,7 +237,7 @@ func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.
 			if err != nil {
 				return err
 			}
-			own.add(v.ID, attachment.NQN, after.Applied)
+			own.add(v, attachment.NQN, after.Applied)
 		}
 	}
 	return nil
@@ -282,14 +251,12 @@ func (a *apiBackend) isLocal(s *report.LocalStatus, h *report.HostStatus) bool {
 	return self == h || hasNQN(h) || (unnamed && hasInterface(h.MACs))
 }
 
-// isClaimed is a variable for tests.
-var isClaimed = claimed
+// useOf is a variable for tests.
+var useOf = useOfDevices
 
 // mountedOverAoE finds a volume that is in use although 'on' has never run here, or its record was
 // removed. A host that has booted while fenced cannot mount it.
-func mountedOverAoE(v *report.VolumeStatus) bool {
-	return isClaimed(volref.Etherd+v.Address) || isClaimed("/dev/clade/"+v.Address)
-}
+func mountedOverAoE(v listedVolume) bool { return useOf(aoeDevices(v.VolumeStatus)...) == useClaimed }
 
 // hasInterface reports whether one of the addresses is this machine's.
 func hasInterface(macs []aoe.MAC) bool {
@@ -334,6 +301,9 @@ func (a *apiBackend) ready(ctx context.Context) error {
 		}
 		volumes, err := a.find(s)
 		for _, v := range volumes {
+			if v.renamed {
+				return v.errRenamed()
+			}
 			if v.Access == report.AccessOpen {
 				return fmt.Errorf("volume %s is open to all hosts, so none can be fenced; attach its hosts: %s",
 					v.Address, refusal.Command("volume", "attach", v.Address, "HOST"))

@@ -53,9 +53,20 @@ func (d device) hosts() (*nvme.FenceReport, error) {
 	return nvme.ParseFenceReport(data)
 }
 
-func claimed(path string) bool { return blockdev.Claimed(path) }
+func (d device) use() deviceUse { return useOfDevices(string(d)) }
 
-func (d device) idle() bool { return blockdev.Number(string(d)) != 0 && !blockdev.Claimed(string(d)) }
+// useOfDevices looks at the paths that may lead to one volume.
+func useOfDevices(paths ...string) (use deviceUse) {
+	for _, path := range paths {
+		if blockdev.Claimed(path) {
+			return useClaimed
+		}
+		if blockdev.Number(path) != 0 {
+			use = useIdle
+		}
+	}
+	return use
+}
 
 // passthrough is the kernel's struct nvme_passthru_cmd.
 type passthrough struct {

@@ -8,4 +8,4 @@ func openDevice(string) (namespace, string, error) {
 	return nil, "", errors.New("via=reservation needs Linux")
 }
 
-func claimed(string) bool { return false }
+func useOfDevices(...string) deviceUse { return useUnknown }

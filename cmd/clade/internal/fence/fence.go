@@ -2,8 +2,8 @@
 // host's access to volumes, through the admin API or through their NVMe reservations.
 //
 // options.go parses the request, and metadata.go describes the options to Pacemaker. agent.go has
-// the rules of the actions, above the back ends in api.go and reservation.go. watchdog.go notices
-// that this host was fenced.
+// the rules of the actions, above the back ends in api.go and reservation.go. watchdog.go decides
+// whether this host has to reset, from the records that 'on' has left (records.go).
 package fence
 
 import (
@@ -57,7 +57,8 @@ With --via reservation, NVMe/TCP hosts need neither the admin API nor a token. T
 must be attached and connected. 'on' registers this machine with their reservations, and
 'off' removes another host's registration, so that it can only read.
 
-A host that was fenced cannot unfence itself until it has restarted.
+A host that was fenced cannot unfence itself until it has restarted. Until then, a name
+in --volumes also stands for the volume that had the name at this host's 'on'.
 
 Actions: on, off, status, monitor, list, validate-all, metadata, and check. check is
 for the watchdog: has this host been fenced since its last 'on'?

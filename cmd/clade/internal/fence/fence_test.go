@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -19,6 +20,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
+	"clade/raid"
 )
 
 // run calls the agent with flags, or with none and lines on standard input.
@@ -223,6 +225,38 @@ func TestTheWatchdogResetsOnlyAHostThatIsKnownToBeFenced(t *testing.T) {
 	check("the node has no quorum", 1, func() { s.Applied, s.Leader = 51, 0 })
 	check("fenced", 2, func() { s.Leader = 1 })
 	check("another volume is in the slot", 0, func() { s.Volumes[0].ID = 9 })
+}
+
+func TestARecordOfAnOlderReleaseSurvivesASwappedName(t *testing.T) {
+	n, dir := newNode(t, "a"), records(t.TempDir())
+	n.with(func() {
+		n.status.Volumes[1].Access, n.status.Volumes[1].Attached = report.AccessHosts, []string{"a", "b"}
+	})
+	if err := dir.keep(record{UUID: "c", Host: "a", Volumes: []raid.VolumeID{1}}); err != nil {
+		t.Fatal(err)
+	}
+	code, out := run("-o status -n b --self a --volumes one --state-dir "+string(dir)+" --api "+n.url, "")
+	if code != 0 {
+		t.Errorf("b still has the recorded volume: exit %d: %s", code, out)
+	}
+}
+
+func TestMonitorWarnsWithoutTheWatchdog(t *testing.T) {
+	systemRoot = t.TempDir()
+	defer func() { systemRoot = "/" }()
+	flags := "-o monitor --self a --volumes e7.1 --api " + newNode(t, "a").url
+	for _, c := range []struct{ file, text, says string }{
+		{"proc/7/comm", "watchdogd\n", "is not running"},
+		{"proc/8/comm", "watchdog\n", "lacks the check"},
+		{"etc/watchdog.d/" + checkScript, "", ""},
+	} {
+		path := filepath.Join(systemRoot, c.file)
+		os.MkdirAll(filepath.Dir(path), 0o700)
+		os.WriteFile(path, []byte(c.text), 0o600)
+		if code, out := run(flags, ""); code != 0 || !strings.Contains(out, c.says) || (out == "") != (c.says == "") {
+			t.Errorf("with %s: exit %d: %s", c.file, code, out)
+		}
+	}
 }
 
 // The test with Pacemaker checks the metadata against the schema.

@@ -27,8 +27,7 @@ func hasNQN(h *report.HostStatus) bool { return h.NQN != "" && h.NQN == localNQN
 
 // overNVMe returns the transport for 'on'. A detach erases an attachment's transport, so options
 // that would change it after a fence are refused from the first 'on'.
-func (a *apiBackend) overNVMe(s *report.LocalStatus, h *report.HostStatus, volumes []*report.VolumeStatus) (
-	bool, error) {
+func (a *apiBackend) overNVMe(s *report.LocalStatus, h *report.HostStatus, volumes []listedVolume) (bool, error) {
 	onlyNVMe := h.NQN != "" && (len(h.MACs) == 0 || !s.HasSAN())
 	if onlyNVMe || a.transport == api.TransportNVMe {
 		return true, nil

@@ -21,6 +21,9 @@ import (
 type reservationBackend struct {
 	volumes []*reservedVolume
 	self    string
+
+	records records
+	kept    []registration // when the action began
 }
 
 // openNamespace is a variable for tests.
@@ -29,11 +32,11 @@ var openNamespace = openDevice
 // newReservationBackend sorts the volumes in the same order on all hosts, so that two hosts that
 // fence each other meet at the first one. 'on' waits for the devices, because it runs at boot.
 func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (backend, error) {
-	b := &reservationBackend{self: o.self}
 	kept, err := readRecords[registration](records(o.stateDir), registrationSuffix)
 	if err != nil {
 		return nil, err
 	}
+	b := &reservationBackend{self: o.self, records: records(o.stateDir), kept: kept}
 	for _, path := range list(o.volumeList) {
 		if !filepath.IsAbs(path) {
 			path = "/dev/clade/" + path
@@ -46,7 +49,7 @@ func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (b
 			return nil, err
 		}
 		v := &reservedVolume{registrant: registrant{namespace: ns, host: o.self, pause: againAfter},
-			record: registration{o.self, path, nguid}, records: records(o.stateDir), errOut: errOut}
+			record: registration{Host: o.self, Device: path, NGUID: nguid}, records: b.records, errOut: errOut}
 		v.unfenced = slices.ContainsFunc(kept, func(x registration) bool { return x.NGUID == nguid })
 		v.pathUsed = slices.ContainsFunc(kept, func(x registration) bool { return x.Device == path })
 		b.volumes = append(b.volumes, v)
@@ -146,7 +149,7 @@ func (b *reservationBackend) inspect(ctx context.Context, host string) (all []ev
 }
 
 func (b *reservationBackend) admit(ctx context.Context, _ string) error {
-	return b.each(func(v *reservedVolume) error {
+	err := b.each(func(v *reservedVolume) error {
 		err := v.records.create() // a host without a record must not be admitted
 		switch {
 		case err != nil:
@@ -160,6 +163,24 @@ func (b *reservationBackend) admit(ctx context.Context, _ string) error {
 		}
 		return v.keepRecord()
 	})
+	if err != nil {
+		return err
+	}
+	return b.retireUnlisted()
+}
+
+func (b *reservationBackend) retireUnlisted() error {
+	for _, x := range b.kept {
+		listed := slices.ContainsFunc(b.volumes, func(v *reservedVolume) bool { return v.record.NGUID == x.NGUID })
+		if listed || x.Retired {
+			continue
+		}
+		x.Retired = true
+		if err := b.records.write(x.NGUID+registrationSuffix, x); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (b *reservationBackend) exclude(ctx context.Context, host string) error {
@@ -219,6 +240,5 @@ type namespace interface {
 	reserve(membership.ReservationRequest) error
 	report() (membership.Reservation, error)
 	hosts() (*nvme.FenceReport, error)
-	// idle reports whether the device is known to be neither mounted nor held by LVM or the like.
-	idle() bool
+	use() deviceUse
 }

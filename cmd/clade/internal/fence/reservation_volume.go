@@ -152,3 +152,36 @@ func (v *reservedVolume) send(ctx context.Context, q membership.ReservationReque
 func (v *reservedVolume) keepRecord() error {
 	return v.records.write(v.record.NGUID+registrationSuffix, v.record)
 }
+
+// registration says that this host was registered with a volume, with via=reservation.
+type registration struct {
+	Host    string `json:"host"`
+	Device  string `json:"device"`
+	NGUID   string `json:"nguid"`
+	Retired bool   `json:"retired,omitempty"` // see loss
+}
+
+func (x *registration) losses(context.Context) ([]loss, error) {
+	ns, nguid, err := openNamespace(x.Device)
+	if x.Retired && errors.Is(err, fs.ErrNotExist) {
+		return nil, nil
+	}
+	if err != nil || nguid != x.NGUID {
+		return nil, err
+	}
+	l := loss{host: x.Host, volume: x.Device, retired: x.Retired, use: ns.use}
+	r, err := ns.hosts()
+	switch {
+	case errors.Is(err, nvme.InvalidOpcode):
+		if keys, err := ns.report(); err != nil || !isFenced(&keys, x.Host) {
+			return nil, err
+		}
+		l.fenced, l.warning = true, fmt.Sprintf(olderNodesWarning, x.Device)
+	case errors.Is(err, nvme.HostDetached):
+	case err == nil && r.Host(r.Self).Fenced:
+		l.fenced = true
+	default:
+		return nil, err
+	}
+	return []loss{l}, nil
+}

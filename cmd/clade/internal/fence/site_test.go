@@ -20,8 +20,8 @@ import (
 // site is the real cluster metadata with the hosts a, b and c, which share the volumes v1 and v2.
 type site struct {
 	*statetest.Cluster
-	via  string
-	idle bool // no device is mounted
+	via string
+	use deviceUse // of all devices
 
 	refused raid.VolumeID // its attachments fail
 }
@@ -92,7 +92,7 @@ func (c connection) hosts() (*nvme.FenceReport, error) {
 	}
 }
 
-func (c connection) idle() bool { return c.site.idle }
+func (c connection) use() deviceUse { return c.site.use }
 
 func (s *site) connect(host string, volume raid.VolumeID) connection {
 	return connection{s, volume, host, func() bool { return false }}
@@ -112,7 +112,10 @@ func (s *site) serve() *node {
 		attached := map[string][]string{}
 		for _, v := range s.State.Volumes {
 			x := report.VolumeStatus{ID: v.ID(), Name: v.Name, Slot: v.Slot, Address: fmt.Sprint("e7.", v.ID()),
-				Access: report.AccessHosts, Attached: v.Access.Hosts.Names()}
+				Access: report.AccessHosts, Attached: v.Access.Hosts.Names(), FormerHosts: v.Access.FormerHosts()}
+			if len(x.Attached) == 0 {
+				x.Access = report.AccessNobody
+			}
 			st.Volumes = append(st.Volumes, x)
 			for _, host := range x.Attached {
 				attached[host] = append(attached[host], x.Address)
@@ -138,8 +141,26 @@ func (s *site) writers() (names string) {
 }
 
 // event changes the site without the agent.
-func (s *site) event(what, host string) {
+// It concerns all volumes, unless a name follows the host.
+func (s *site) event(what, args string) {
+	host, only, _ := strings.Cut(args, " ")
+	switch what {
+	case "add-host":
+		s.Must(1, &membership.HostAdd{Name: host, MACs: []aoe.MAC{{2, 9}}})
+		return
+	case "rename-v1":
+		s.Must(1, &membership.VolumeRename{Vol: 1, Name: "old"})
+		return
+	case "create-v1":
+		create := statetest.Create(3, 2, 1, 16)
+		create.Name = "v1"
+		s.Must(1, &membership.VolumeAttach{Vol: s.Must(1, create).Volume, Hosts: []string{"a", "b", "c"}})
+		return
+	}
 	for _, v := range s.State.Volumes {
+		if only != "" && v.Name != only {
+			continue
+		}
 		switch id := v.ID(); what {
 		case "clear":
 			s.Must(1, &membership.ClearReservation{Vol: id, Seen: s.State.Applied})
@@ -153,9 +174,11 @@ func (s *site) event(what, host string) {
 		case "refuse-last-volume":
 			s.refused = id
 		case "mount":
-			isClaimed = func(string) bool { return true }
+			s.use = useClaimed
 		case "unmount":
-			s.idle = true
+			s.use = useIdle
+		case "disconnect":
+			s.use = useUnknown
 		case "upgrade":
 			s.State.FeatureLevel = membership.MaxFeatureLevel
 		default:
@@ -167,7 +190,8 @@ func (s *site) event(what, host string) {
 // play runs the lines of a story. A line is an event, or "MACHINE ACTION FLAGS => EXIT-CODE TEXT".
 func (s *site) play(story string) {
 	t, n, dir := s.T, s.serve(), s.T.TempDir()
-	defer func() { openNamespace, isClaimed = openDevice, claimed }()
+	useOf = func(...string) deviceUse { return s.use }
+	defer func() { openNamespace, useOf = openDevice, useOfDevices }()
 	for line := range strings.Lines(strings.TrimSpace(story)) {
 		command, want, isAction := strings.Cut(strings.TrimSpace(line), " => ")
 		first, rest, _ := strings.Cut(command, " ")
