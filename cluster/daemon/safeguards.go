@@ -2,6 +2,7 @@ package daemon
 
 import (
 	"context"
+	"fmt"
 	"os"
 	"time"
 
@@ -46,11 +47,11 @@ func (r *Runtime) missingSafeguards() map[guardian.Safeguard]string {
 	grant := "on that machine: clade host setup, then systemctl restart clade"
 	if chartNamespace() != "" {
 		grant = "check the capabilities of that machine's container runtime"
-		if delays, err := logind.KubeletDelaysShutdown(context.Background()); err != nil {
+		if delays, err := logind.ReadDelays(context.Background()); err != nil {
 			missing[guardian.ShutdownSignal] = "run D-Bus and systemd-logind there, or drain before each shutdown"
-		} else if !delays {
-			missing[guardian.GracefulShutdown] = "set the kubelet's shutdownGracePeriod to 3m and " +
-				"shutdownGracePeriodCriticalPods to 2m, and restart it"
+		} else if !delays.Kubelet {
+			s, do := whyNotGraceful(delays.Limit)
+			missing[s] = do
 		}
 	} else if host := (ownuse.Host{Cluster: r.id.Cluster}); !host.UsesVolumes(r.id.Shelf) {
 		return nil
@@ -59,4 +60,19 @@ func (r *Runtime) missingSafeguards() map[guardian.Safeguard]string {
 		missing[s] = grant
 	}
 	return missing
+}
+
+// gracePeriod is the shutdownGracePeriod that the manual asks for.
+const gracePeriod = 3 * time.Minute
+
+// whyNotGraceful explains a kubelet that does not delay shutdowns, given logind's limit. The
+// kubelet raises that limit to its grace period, and gives up if another file overrides it.
+func whyNotGraceful(limit time.Duration) (_ guardian.Safeguard, do string) {
+	const configure = "set the kubelet's shutdownGracePeriod to 3m and shutdownGracePeriodCriticalPods to 2m"
+	if limit == logind.DefaultLimit || limit >= gracePeriod {
+		return guardian.GracefulShutdown, configure + ", and restart it"
+	}
+	return guardian.ShutdownDelay, fmt.Sprintf("raise it from %.0f s: write the lines [Login] and "+
+		"InhibitDelayMaxSec=180 to /etc/systemd/logind.conf.d/zz-clade.conf, and restart systemd-logind and then the "+
+		"kubelet. If you have not yet done so, first %s", limit.Seconds(), configure)
 }

@@ -18,7 +18,9 @@ var (
 	OOMScore         = Safeguard{"oom-score", "it is not protected from the OOM killer" + memoryRisk}
 	ShutdownSignal   = Safeguard{"shutdown-signal", "systemd-logind does not answer" + shutdownRisk}
 	GracefulShutdown = Safeguard{"graceful-shutdown", "the kubelet's graceful shutdown is off" + shutdownRisk}
+	ShutdownDelay    = Safeguard{"shutdown-delay", "the kubelet's graceful shutdown is off, and logind's " +
+		"InhibitDelayMaxSec is too low for it (unattended-upgrades sets 30 s)" + shutdownRisk}
 )
 
 // Safeguards lists what both the systemd units and the Helm chart must provide.
-var Safeguards = []Safeguard{LockedMemory, IOFlusher, OOMScore, ShutdownSignal, GracefulShutdown}
+var Safeguards = []Safeguard{LockedMemory, IOFlusher, OOMScore, ShutdownSignal, GracefulShutdown, ShutdownDelay}

@@ -6,6 +6,7 @@ package logind
 import (
 	"context"
 	"errors"
+	"math"
 	"os"
 	"slices"
 	"time"
@@ -59,13 +60,27 @@ type inhibitor struct {
 	UID, PID             uint32
 }
 
-// KubeletDelaysShutdown reports whether the kubelet's graceful node shutdown is in effect.
-func KubeletDelaysShutdown(ctx context.Context) (bool, error) {
+// Delays says what delays a shutdown of the machine.
+type Delays struct {
+	Kubelet bool          // its graceful node shutdown is in effect
+	Limit   time.Duration // logind's InhibitDelayMaxSec; read only if Kubelet is false
+}
+
+// DefaultLimit is Delays.Limit if nothing has changed it.
+const DefaultLimit = 5 * time.Second
+
+// ReadDelays asks logind.
+func ReadDelays(ctx context.Context) (Delays, error) {
 	var all []inhibitor
-	err := call(ctx, &all, manager+".ListInhibitors")
-	return slices.ContainsFunc(all, func(i inhibitor) bool {
-		return i.Who == "kubelet" && i.What == "shutdown"
-	}), err
+	if err := call(ctx, &all, manager+".ListInhibitors"); err != nil {
+		return Delays{}, err
+	}
+	if slices.ContainsFunc(all, func(i inhibitor) bool { return i.Who == "kubelet" && i.What == "shutdown" }) {
+		return Delays{Kubelet: true}, nil
+	}
+	var limitUs uint64
+	err := call(ctx, &limitUs, "org.freedesktop.DBus.Properties.Get", manager, "InhibitDelayMaxUSec")
+	return Delays{Limit: time.Duration(min(limitUs, math.MaxInt64/1000)) * time.Microsecond}, err
 }
 
 // Watch calls changed when a shutdown begins or is canceled, until ctx or the connection ends. The

@@ -24,6 +24,7 @@ var protections = map[string]struct{ program, unit, chart string }{
 	guardian.IOFlusher.Name:        {"node", `AmbientCapabilities=.*CAP_SYS_RESOURCE`, privileged},
 	guardian.OOMScore.Name:         {"node", `OOMScoreAdjust=-`, `priorityClassName: system-node-critical`},
 	guardian.ShutdownSignal.Name:   {"node", `Wants=remote-fs-pre.target`, hostBus},
+	guardian.ShutdownDelay.Name:    {"node", `Before=remote-fs-pre.target`, `priorityClassName: system-node-critical`},
 	guardian.GracefulShutdown.Name: {"node", `Before=remote-fs-pre.target`, `priorityClassName: system-node-critical`},
 
 	"CPU priority":      {"node", `AmbientCapabilities=.*CAP_SYS_NICE`, privileged},

@@ -54,6 +54,13 @@ subjects:
         - name: preflight
           image: {{ include "clade.image" . }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command: # after a revert of image.tag alone, the program may be older than this check
+            - sh
+            - -c
+            - |
+              clade csi preflight --help 2>&1 | grep -q 'csi preflight RELEASE' && exec clade "$@"
+              clade version && echo "This release has no preflight, so nothing was checked, and no Secret was created."
+            - preflight
           args: [csi, preflight, {{ toJson $release | quote }}]
           terminationMessagePolicy: FallbackToLogsOnError
           securityContext: # it must also start in a restricted namespace, to report that
