@@ -45,7 +45,7 @@ func TestTheInSyncListSurvivesAPowerCut(t *testing.T) {
 				u.quiesce()
 			}
 			dev.Crash()
-			if s, err := store.Look(dev); err != nil || len(s.Volumes) != 1 ||
+			if s, err := store.ReadSurvey(dev); err != nil || len(s.Volumes) != 1 ||
 				!reflect.DeepEqual(s.Volumes[0].InSyncList, r) {
 				t.Errorf("list %d, checkpoint %v: a survey tells %+v, %v", i, checkpoint, s, err)
 			}

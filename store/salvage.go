@@ -118,7 +118,7 @@ func try(dev device.Device, s mirror) *Repair {
 	if err != nil {
 		return nil
 	}
-	x.newest, x.Whole = d.look(img)
+	x.newest, x.Whole = d.scanJournal(img)
 	x.Volumes = d.Volumes()
 	return x
 }

@@ -27,9 +27,9 @@ type VolumeFound struct {
 	LastSeq    raid.Seq         // the newest batch that the disk holds, or knows to be committed
 }
 
-// Look surveys a disk that is not open, from the newest checkpoint and the journal since. It writes
-// nothing.
-func Look(dev device.Device) (*Survey, error) {
+// ReadSurvey describes a disk that is not open, from the newest checkpoint and the journal since.
+// It writes nothing, so that a recovery can be previewed without changing its evidence.
+func ReadSurvey(dev device.Device) (*Survey, error) {
 	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
 	if err != nil {
 		return nil, fmt.Errorf("store: %w", err)
@@ -38,7 +38,7 @@ func Look(dev device.Device) (*Survey, error) {
 	if out.Copies, err = ReadCopies(dev); err != nil {
 		return nil, err
 	}
-	_, whole := d.look(img)
+	_, whole := d.scanJournal(img)
 	out.Damaged = !whole
 	for _, v := range d.vols.all {
 		f := VolumeFound{ID: v.id, Fence: v.fence, Damaged: v.damaged || v.wiping || out.Damaged,
@@ -61,12 +61,12 @@ func IsDisk(head []byte) bool {
 	return false
 }
 
-// look brings the volumes' state up to date with the journal, and writes nothing. It returns the
-// newest group, and whether the journal is whole, as replay would judge it.
-func (d *Disk) look(img *imageState) (newest uint64, whole bool) {
+// scanJournal is a replay in memory: it updates the volumes' state from the journal, and writes
+// nothing. It returns the newest group, and whether the journal is undamaged.
+func (d *Disk) scanJournal(img *imageState) (newest uint64, whole bool) {
 	end, err := d.jrn.each(func(e *entry, lsn uint64) {
 		if lsn > img.lsn {
-			d.lookAt(e)
+			d.scanEntry(e)
 		} else if e.rec != nil {
 			e.rec.Blocks = nil // only its existence counts
 			img.revive(&d.vols, e, lsn)
@@ -76,8 +76,8 @@ func (d *Disk) look(img *imageState) (newest uint64, whole bool) {
 	return end.lsn - 1, err == nil && !later && end.lsn > img.lsn && len(img.alive) == 0
 }
 
-// lookAt applies an entry of the journal to the survey.
-func (d *Disk) lookAt(e *entry) {
+// scanEntry updates the volumes' state from one entry of the journal, and ignores its blocks.
+func (d *Disk) scanEntry(e *entry) {
 	if e.kind == entryShards {
 		d.vols.addShards(e)
 		return
@@ -121,20 +121,20 @@ func (d *Disk) Holdings() []raid.Holding {
 // ErrJournal says that a part of a disk's journal is damaged: its contents are unknown.
 var ErrJournal = errors.New("its journal is damaged")
 
-// HoldingsOn does the same for a disk that is not open: from the newest checkpoint and the journal
-// since. After ErrJournal there may be more.
+// HoldingsOn describes the volumes on a disk that is not open, from the newest checkpoint and the
+// journal since. If it returns ErrJournal, the list may be incomplete.
 func HoldingsOn(dev device.Device) ([]raid.Holding, error) {
 	d, img, err := load(dev, Config{CacheBytes: 1 << 20})
 	if err != nil {
 		return nil, fmt.Errorf("store: %w", err)
 	}
-	if _, whole := d.look(img); !whole {
+	if _, whole := d.scanJournal(img); !whole {
 		return d.Holdings(), fmt.Errorf("store: disk %d: %w", d.super.Disk, ErrJournal)
 	}
 	return d.Holdings(), nil
 }
 
-// Holdings does the same for a disk whose beginning was overwritten. It changes nothing.
+// Holdings describes the volumes on a disk whose beginning was overwritten. It changes nothing.
 func (r *Remains) Holdings(dev device.Device) ([]raid.Holding, error) {
 	plan, err := r.Plan(dev, r.Identity)
 	if err != nil {

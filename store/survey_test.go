@@ -26,7 +26,7 @@ func TestLookMatchesTheOpenedDiskAndWritesNothing(t *testing.T) {
 		}
 		dev.Crash()
 		ops := dev.Ops()
-		got, err := store.Look(dev)
+		got, err := store.ReadSurvey(dev)
 		if err != nil {
 			t.Fatal(err)
 		}

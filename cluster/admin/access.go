@@ -19,26 +19,28 @@ import (
 	"clade/raid"
 )
 
-// caller is who makes a request, and what it may do.
+// caller is the authenticated sender of a request, with its permissions.
 type caller struct {
-	role  membership.Role // empty: the caller may do nothing
-	local bool            // the request came through the unix socket, so it may also inject faults
-	open  bool            // the request came through admin.tcp, without authentication, so it must not create tokens
-	name  string          // for the log
+	role membership.Role // empty: the caller may do nothing
+	name string          // for the audit log
+
+	local bool // the request came through the unix socket, so it may also inject faults
+	open  bool // it came through admin.tcp, without authentication, so it must not create tokens
 
 	volumes []raid.VolumeID // of a fence token
 }
 
-// tokensFresh is how long a node goes by the tokens that it has looked up, so that guesses cost its core next to nothing. A token that was revoked is
-// good for so much longer.
-const tokensFresh = 50 * time.Millisecond
+// tokenCacheAge is how long a node reuses its list of tokens, so that guessed tokens put almost no
+// load on its core loop. A revoked token stays valid for that long.
+const tokenCacheAge = 50 * time.Millisecond
 
 // catchUpPause limits how often unknown tokens make a node catch up with the cluster.
 const catchUpPause = 200 * time.Millisecond
 
-// knownTokens are the tokens as looked up last.
+// knownTokens caches the cluster's tokens. Concurrent requests share one lookup.
 type knownTokens struct {
-	recent, current poll.Shared[[]membership.Token]
+	cached       poll.Shared[[]membership.Token] // from this node's state, which may lag
+	afterBarrier poll.Shared[[]membership.Token] // read after catching up with the cluster
 }
 
 // find returns the token that matches. Before it denies that there is one, the node catches up
@@ -56,9 +58,9 @@ func (k *knownTokens) find(ctx context.Context, b backend, matches func(membersh
 		return state.Credentials.Tokens, nil
 	}
 	arrived := time.Now()
-	tokens, err := k.recent.Get(ctx, arrived.Add(-tokensFresh), read)
+	tokens, err := k.cached.Get(ctx, arrived.Add(-tokenCacheAge), read)
 	if err == nil && !slices.ContainsFunc(tokens, matches) {
-		tokens, err = k.current.Get(ctx, arrived, func(ctx context.Context) ([]membership.Token, error) {
+		tokens, err = k.afterBarrier.Get(ctx, arrived, func(ctx context.Context) ([]membership.Token, error) {
 			poll.Sleep(ctx, catchUpPause)
 			if err := b.Barrier(ctx); err != nil && !service.AsError(err).Refused {
 				return nil, err
@@ -83,13 +85,14 @@ func unauthorized(format string, args ...any) *api.Error {
 
 type callerKey struct{}
 
-// callerOf returns who makes a request that an entrance has let in.
+// callerOf returns the caller that identify has found for a request.
 func callerOf(ctx context.Context) caller {
 	c, _ := ctx.Value(callerKey{}).(caller)
 	return c
 }
 
-// identify finds out who makes a request. A token that is not valid is an error also where none is needed: its user would wonder.
+// identify authenticates a request by the listener that received it, and by its token. An invalid
+// token is an error even on routes that need none, so that its user learns of the problem.
 func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 	from := req.RemoteAddr
 	if host, _, err := net.SplitHostPort(from); err == nil {
@@ -152,7 +155,7 @@ func (s *Server) proof(w http.ResponseWriter, req *http.Request) {
 	fmt.Fprint(w, p)
 }
 
-// needs lets a request through to h if its caller has a role.
+// needs passes a request to h if its caller has at least the given role.
 func needs(role membership.Role, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		switch c := callerOf(req.Context()); {
@@ -173,12 +176,12 @@ func needs(role membership.Role, h http.Handler) http.Handler {
 
 type connKey struct{}
 
-// withConn keeps a connection where its requests find it.
+// withConn stores a connection in the context of its requests, for socketUser.
 func withConn(ctx context.Context, c net.Conn) context.Context {
 	return context.WithValue(ctx, connKey{}, c)
 }
 
-// socketUser says which user of this machine is at the other end of the unix socket.
+// socketUser names the local user at the other end of the unix socket, for the audit log.
 func socketUser(req *http.Request) string {
 	const unknown = "the unix socket"
 	c, ok := req.Context().Value(connKey{}).(*net.UnixConn)

@@ -38,7 +38,7 @@ func TestEachDiskHasAMetadataBackup(t *testing.T) {
 		if err != nil {
 			t.Fatal(err)
 		}
-		got, err := store.Look(dev)
+		got, err := store.ReadSurvey(dev)
 		if err != nil || len(got.Copies) == 0 {
 			t.Fatalf("%d copies, %v", len(got.Copies), err)
 		}

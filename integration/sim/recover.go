@@ -177,7 +177,7 @@ func (r *recovery) find(h *host, at int, f *membership.Recovery) (out []membersh
 			Cluster: h.cluster, Node: h.node, Machine: at, Divergence: divergence})
 	}
 	for _, d := range h.disks {
-		found, err := store.Look(d.dev)
+		found, err := store.ReadSurvey(d.dev)
 		if err != nil {
 			r.w.fail("disk %d: %v", d.number, err)
 		}

@@ -238,7 +238,7 @@ func (m *remains) readDisk(path string, from diskFrom, until time.Time) (*member
 	dev, err := openSoon(path, until)
 	var found *store.Survey
 	if err == nil {
-		if found, err = store.Look(dev); err != nil && store.FindRemains(dev) != nil {
+		if found, err = store.ReadSurvey(dev); err != nil && store.FindRemains(dev) != nil {
 			err = errOverwritten
 		}
 		err = errors.Join(err, dev.Close())
