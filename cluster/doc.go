@@ -1,5 +1,5 @@
-// Package cluster has no code. Floors 0 to 6 make up a node, and the higher ones use a cluster.
-// Each directory imports only from the floors below it. integration/tidy enforces that.
+// Package cluster has no code. Layers 0 to 6 make up a node, and the higher ones use a cluster.
+// Each directory imports only from the layers below it. integration/tidy enforces that.
 //
 //	9  csi       the CSI plugin for Kubernetes and Nomad
 //	8  backup    backups of volumes: the repository format, the agent, restore
@@ -22,5 +22,5 @@
 // voters, and data migrations.
 //
 // Start with core, which holds the rules, and then daemon, which carries them out.
-// docs/dev/architecture.md traces a write, a command and a replication transfer through the floors.
+// docs/dev/architecture.md traces a write, a command and a replication transfer through the layers.
 package cluster

@@ -34,7 +34,7 @@ const (
 	figIdleCPU    = "% of a core"
 	figTraffic    = "cluster traffic kB/s"
 	figTurn       = "99 % of turns below, ms"
-	figHeap       = "live heap MiB, with its untouched floor"
+	figHeap       = "live heap MiB, with its untouched ballast"
 	tableCommands = "Duration of commands, ms"
 	tableBusy     = "One busy volume among idle ones"
 

@@ -11,15 +11,15 @@ import (
 	"testing"
 )
 
-// A floor is a directory with everything below it. Its packages may import each other, and those
+// A layer is a directory with everything below it. Its packages may import each other, and those
 // of the directories that it names.
-type floor struct{ dir, imports string }
+type layer struct{ dir, imports string }
 
 // base is what every directory of cluster may import.
 const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll cluster/resolve "
 
-// floors lists the tree from the bottom up. The longest matching directory applies to a package.
-var floors = []floor{
+// layers lists the tree from the bottom up. The longest matching directory applies to a package.
+var layers = []layer{
 	{"aoe", ""},
 	{"raid", ""},
 	{"store", "raid"},
@@ -58,20 +58,20 @@ var labUsers = map[string]string{
 	"cmd/clade/internal/node": "integration/lab/outside",
 }
 
-// floorOf returns the index of a package's floor, or -1.
-func floorOf(name string) int {
-	return slices.IndexFunc(floors, func(f floor) bool { return within(name, f.dir) })
+// layerOf returns the index of a package's layer, or -1.
+func layerOf(name string) int {
+	return slices.IndexFunc(layers, func(f layer) bool { return within(name, f.dir) })
 }
 
 func mayImport(from, to string) bool {
 	anyone := to == "raid/backoff" || to == "raid/rule" // they import nothing
-	i := floorOf(from)
+	i := layerOf(from)
 	if i < 0 {
 		return false
 	}
 	named := func(dir string) bool { return within(to, dir) }
-	allowed := strings.Fields(floors[i].imports + " " + labUsers[from])
-	return anyone || floorOf(to) == i || slices.ContainsFunc(allowed, named)
+	allowed := strings.Fields(layers[i].imports + " " + labUsers[from])
+	return anyone || layerOf(to) == i || slices.ContainsFunc(allowed, named)
 }
 
 // isPure reports whether a package does no I/O: time, randomness and bytes enter as inputs, and
@@ -87,12 +87,12 @@ func isPure(name string) bool {
 var impure = strings.Fields("os net syscall time log log/slog math/rand math/rand/v2 crypto/rand sync sync/atomic " +
 	"golang.org/x/sys/unix context")
 
-func TestImportsFollowTheFloors(t *testing.T) {
+func TestImportsFollowTheLayers(t *testing.T) {
 	for _, p := range packages(t) {
 		for _, imported := range p.Imports {
 			ours, isOurs := strings.CutPrefix(imported, module+"/")
 			if isOurs && !mayImport(p.name(), ours) {
-				t.Errorf("%s imports %s, which its floor does not allow", p.name(), ours)
+				t.Errorf("%s imports %s, which its layer does not allow", p.name(), ours)
 			}
 			// The disk policy uses the types and errors of store, but opens no disk.
 			doesIO := slices.Contains(impure, imported) || (isOurs && !isPure(ours) && ours != "store")
@@ -138,10 +138,10 @@ func TestOnePackageReadsNVMeResponsesFromSockets(t *testing.T) {
 	}
 }
 
-func TestFloorsNeverLeadUp(t *testing.T) {
-	for i, f := range floors {
+func TestLayersNeverLeadUp(t *testing.T) {
+	for i, f := range layers {
 		for dir := range strings.FieldsSeq(f.imports) {
-			if below := floorOf(dir); below < 0 || below >= i {
+			if below := layerOf(dir); below < 0 || below >= i {
 				t.Errorf("%s may import %s, which is not below it", f.dir, dir)
 			}
 		}
@@ -158,15 +158,15 @@ func TestFloorsNeverLeadUp(t *testing.T) {
 	}
 }
 
-func TestClusterHoldsOnlyFloors(t *testing.T) {
+func TestClusterHoldsOnlyLayers(t *testing.T) {
 	entries, err := os.ReadDir("../../cluster")
 	if err != nil {
 		t.Fatal(err)
 	}
 	entries = slices.DeleteFunc(entries, func(e os.DirEntry) bool { return e.Name() == "doc.go" })
 	for _, e := range entries {
-		if name := path.Join("cluster", e.Name()); floors[floorOf(name)].dir != name {
-			t.Errorf("%s is not a floor: move it into one, or add it to floors", name)
+		if name := path.Join("cluster", e.Name()); layers[layerOf(name)].dir != name {
+			t.Errorf("%s is not a layer: move it into one, or add it to layers", name)
 		}
 	}
 }
