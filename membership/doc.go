@@ -35,8 +35,8 @@
 // needs proof from the node's own kernel, and the second a majority of voters. Suspicion alone is
 // never enough.
 //
-// Labels such as A.2 refer to docs/dev/protocol.md, and labels such as B: C18 to its part B,
-// docs/dev/reasons.md.
+// Labels such as A.2 refer to docs/dev/protocol.md, and labels such as C18 or "B: C18" to
+// docs/dev/reasons.md. docs/dev/README.md says where the other labels are defined.
 //
 // # Copy on write
 //

@@ -2,11 +2,11 @@ package raid
 
 import "slices"
 
-// When Raft's state was lost (A.4 Unsure), a volume continues with the contents of the disks in F.
-// Other disks may have been used in epochs that F does not know: after a forgotten takeover, or for
-// writes that an operator has discarded. Such epochs are void. In the history they end at seq 0,
-// unlike any epoch in which something was written. A disk that holds data and whose last started
-// epoch is void reports itself as damaged, and is resynced.
+// When Raft's state was lost (docs/dev/lost-state.md), a volume continues with the contents of the
+// disks in F. Other disks may have been used in epochs that F does not know: after a forgotten
+// takeover, or for writes that an operator has discarded. Such epochs are void. In the history they
+// end at seq 0, unlike any epoch in which something was written. A disk that holds data and whose
+// last started epoch is void reports itself as damaged, and is resynced.
 
 // skippedEpochs exceeds the number of epochs that missing disks can have started since the old
 // state was written.

@@ -3,7 +3,7 @@ package raid
 import "slices"
 
 // A volume that has permanently lost more than m disks continues without them if an operator forces
-// it (A.4 Forced volumes). Some extents then have fewer than k in-sync disks, and are resynced
+// it (docs/dev/lost-state.md). Some extents then have fewer than k in-sync disks, and are resynced
 // before anything is written:
 //
 //   - The next takeover does not need the abandoned disks. They are stale as of 0, so their

@@ -4,7 +4,7 @@ import "cmp"
 
 // InSyncList is a disk's copy of its volume's in-sync set: the disks that hold every acknowledged
 // write, as the owner listed them in Epoch. Normally Raft decides this. The on-disk lists are used
-// when Raft's log is lost or was restored from a backup (A.4 Unsure).
+// when Raft's log is lost or was restored from a backup (docs/dev/lost-state.md).
 //
 // No numbers the lists of an epoch. If it is 1<<32 or more, the upper half is that number, and the
 // lower half counts steps, which the owner takes periodically to date its lists.

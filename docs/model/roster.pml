@@ -57,15 +57,15 @@ hidden byte n, x, F, In, C0, en, i, j, h;
 #endif
 
 #define ALLSTARTED ((ow[e].W & ~ow[e].sd) == 0)
-#ifdef BUG_R1
-#define R1 1
+#ifdef BUG_D1
+#define D1 1
 #else
-#define R1 ALLSTARTED
+#define D1 ALLSTARTED
 #endif
-#ifdef BUG_R2
-#define R2(d) 1
+#ifdef BUG_D2
+#define D2(d) 1
 #else
-#define R2(d) HASALL(d)
+#define D2(d) HASALL(d)
 #endif
 #define HAS(d,n) (n > ow[e].commit || !(ow[e].part[n] & B(d)) || (ow[e].ack[n] & B(d)))
 #if NS==1
@@ -74,10 +74,10 @@ hidden byte n, x, F, In, C0, en, i, j, h;
 #define HASALL(d) (HAS(d,1) && HAS(d,2))
 #endif
 #define TOLD(d,c) (!(ow[e].W & B(d)) || ow[e].rn[d] >= (c))
-#ifdef BUG_R3
-#define R3 1
+#ifdef BUG_D3
+#define D3 1
 #else
-#define R3 (TOLD(0,ow[e].cut) && TOLD(1,ow[e].cut) && TOLD(2,ow[e].cut))
+#define D3 (TOLD(0,ow[e].cut) && TOLD(1,ow[e].cut) && TOLD(2,ow[e].cut))
 #endif
 #define ALLTOLD (TOLD(0,ow[e].g) && TOLD(1,ow[e].g) && TOLD(2,ow[e].g))
 
@@ -129,7 +129,7 @@ hidden byte n, x, F, In, C0, en, i, j, h;
 #else
 #define KNOWN ALLSTARTED
 #endif
-#define NAME(d)  :: d_step { ow[e].st == 2 && rE == e && KNOWN && ow[e].jn[d] == 8 && (ow[e].W & B(d)) && !(ow[e].N & B(d)) && R2(d) -> \
+#define NAME(d)  :: d_step { ow[e].st == 2 && rE == e && KNOWN && ow[e].jn[d] == 8 && (ow[e].W & B(d)) && !(ow[e].N & B(d)) && D2(d) -> \
      ow[e].N = ow[e].N | B(d); ow[e].g++ }
 #define INSYNC(d) :: d_step { ow[e].st == 2 && rE == e && ow[e].jn[d] == 8 && (ow[e].N & B(d)) && ALLTOLD && HASALL(d) -> \
      rIns = rIns | B(d); ow[e].J = ow[e].J & ~B(d) & ALL; ow[e].jn[d] = 0 }
@@ -138,12 +138,12 @@ proctype OwnerP(byte e) {
   do
   EACHD(START) EACHD(ROSTER) EACHD(PREPARES) EACHD(LEARN) EACHD(LEAVE) EACHD(JOIN) EACHD(FILL) EACHD(ENTER) EACHD(NAME) EACHD(INSYNC)
   :: atomic { ow[e].st == 2 && rE == e && ALLSTARTED && ow[e].next <= NS -> ow[e].part[ow[e].next] = ow[e].W | ow[e].J; ow[e].at[ow[e].next] = ow[e].g; ow[e].next++ }
-  :: d_step { ow[e].st == 2 && ow[e].commit+1 < ow[e].next && (ow[e].part[ow[e].commit+1] & ow[e].W & ~ow[e].ack[ow[e].commit+1]) == 0 && R3 ->
+  :: d_step { ow[e].st == 2 && ow[e].commit+1 < ow[e].next && (ow[e].part[ow[e].commit+1] & ow[e].W & ~ow[e].ack[ow[e].commit+1]) == 0 && D3 ->
      ow[e].commit++; n = ow[e].commit;
      if :: act == e -> line[n] = e :: else -> assert(line[n] == e) fi;                   /* SINGLE COMMITTER */
      acked[n] = e; n = 0 }
   /* a read, or the answer to a write that was rolled forward: what it shows must stay */
-  :: d_step { ow[e].st == 2 && rE == e && R1 ->
+  :: d_step { ow[e].st == 2 && rE == e && D1 ->
      n = 1; do :: n <= ow[e].commit -> acked[n] = line[n]; n++ :: else -> break od; n = 0 }
 #ifdef RESERVE               /* a reservation is answered: what this epoch has dropped must never come back */
   :: d_step { ow[e].st == 2 && rE == e && e > 1 && ALLSTARTED ->

@@ -27,7 +27,8 @@ func (h *history) level15Command(v *membership.Volume) (raid.NodeID, membership.
 }
 
 func (h *history) floor(d *raid.Volume) raid.Floor {
-	return raid.Floor{Epoch: d.LastActive, Steps: h.r.Uint64N(h.s.Applied), Seq: raid.Seq(h.r.IntN(100)), AtMs: h.clockMs}
+	return raid.Floor{Epoch: d.LastActive, Steps: h.r.Uint64N(h.s.Applied), Seq: raid.Seq(h.r.IntN(100)),
+		AtMs: h.clockMs}
 }
 
 // forkCommands usually records a fork, and returns an operator's decision about it.

@@ -6,10 +6,34 @@ import (
 	"clade/raid"
 )
 
-// settle commits batch commit+1, and so on, when every participant that is in W now has acknowledged it (A.4.3).
+// A write passes through three stages, and many writes are in each at any time:
+//
+//  1. It waits in the queue, in the order of admission (queue.go).
+//  2. It becomes part of a batch. The batch gets the next seq, and each disk that stores one of its
+//     data or parity blocks gets a Prepare (batching.go). These participants append the blocks to
+//     their journals, and acknowledge when they have synced.
+//  3. The batch commits (this file). Its blocks become visible to reads, and hosts are answered.
+//
+// A commit waits for every participant in the write set, W, and not for a majority. Erasure coding
+// needs any k blocks of a row to be of one version, so a disk that may be read later must not miss
+// a write. It also makes a takeover simple: a batch that some participant lacks was never answered,
+// and can be dropped.
+//
+// Batches commit in the order of their seqs, although they are acknowledged in any order. A later
+// batch's parity is computed over the earlier batches' data, so it is valid only together with
+// them. And one number, the commit point, then tells disks and later owners what is final.
+//
+// The write set is consulted when a batch commits, not when it is formed. A failed disk leaves the
+// set once Raft has marked it stale, and the batches that waited for it then commit as they are.
+//
+// A commit costs no message and no sync. The disks learn the commit point with their next request,
+// and only then overwrite the old blocks. docs/dev/protocol.md has an example.
+
+// settle commits the oldest batches, as long as all their participants in the write set have
+// acknowledged them (A.4.3).
 func (o *Owner) settle() {
 	if len(o.queue.batches) > 0 && !o.lists.mayCommit(o.disks) {
-		return // the disks left in W have yet to hear that another one is out (R3)
+		return // the disks left in W have yet to hear that another one is out (D3)
 	}
 	for len(o.queue.batches) > 0 {
 		b := o.queue.batches[0]

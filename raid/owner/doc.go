@@ -6,8 +6,15 @@
 // code. It knows nothing of AoE, leases or Raft itself: package core decides when replies may be
 // sent, package membership applies the proposals, and package store implements the disks.
 //
-// The rules are in docs/dev/protocol.md. Labels such as A.4.5, C18 and I4 in comments refer to that
-// page, and "B:" to its second part, reasons.md.
+// docs/dev/protocol.md explains the protocol. Comments cite its rules by labels such as A.4.3 and
+// I4, and the failures that they prevent (docs/dev/reasons.md) by labels such as C18 or "B: C18".
+// Search docs/dev for a label to find it. Comments also use these letters:
+//
+//	W   the write set: the disks that commits wait for, which include all in-sync disks
+//	J   the joining disks, which are being resynced
+//	S   a stale disk's stale point: the disk is complete up to this seq
+//	F   the disks with which a takeover continues; Z are those that have lost acknowledged writes
+//	C0  the highest commit point that those disks report
 //
 // # Files
 //

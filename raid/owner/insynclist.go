@@ -10,10 +10,10 @@ import (
 // was lost (docs/dev/lost-state.md). It must never name a disk that lacks an answered write, as far
 // as any remaining disk can tell. Three rules ensure that:
 //
-//	R1  Start carries the first list of an epoch. Nothing is answered before all of W has started.
-//	R2  A disk is named once it has acknowledged every batch up to the commit point as a member
+//	D1  Start carries the first list of an epoch. Nothing is answered before all of W has started.
+//	D2  A disk is named once it has acknowledged every batch up to the commit point as a member
 //	    of W, and all of W has started. Raft lists it once all of W has stored that list.
-//	R3  When a disk leaves W, the new list precedes the next batch on each stream, and no batch
+//	D3  When a disk leaves W, the new list precedes the next batch on each stream, and no batch
 //	    commits before all of W has stored that list.
 //
 // A list is written only when it changes, so it adds no cost to a batch.
@@ -126,11 +126,11 @@ func (r *inSyncLists) sendTo(x *disk, id uint64, nowNs int64) *raid.InSyncList {
 // named returns the disks that the next in-sync list names.
 func (l disks) named() raid.DiskSet { return l.where(func(x *disk) bool { return x.list.named }) }
 
-// mayAnswer reports whether anything of this epoch may be answered (R1). Otherwise a takeover that
+// mayAnswer reports whether anything of this epoch may be answered (D1). Otherwise a takeover that
 // does not know this epoch could end the previous epoch differently.
 func (r *inSyncLists) mayAnswer(l disks) bool { return !r.enabled || l.chained() }
 
-// mayName reports whether a disk that has caught up may be named (R2). All of W must have started,
+// mayName reports whether a disk that has caught up may be named (D2). All of W must have started,
 // because a disk that has not may hold a batch that is void in this epoch and in which x takes no
 // part.
 func (r *inSyncLists) mayName(x *disk, l disks) bool {
@@ -146,7 +146,7 @@ func (r *inSyncLists) storedByAll(l disks, no uint64) bool {
 	return !r.enabled || !slices.ContainsFunc(l, func(x *disk) bool { return x.inW && x.list.storedNo < no })
 }
 
-// mayCommit reports whether batches may commit (R3).
+// mayCommit reports whether batches may commit (D3).
 func (r *inSyncLists) mayCommit(l disks) bool {
 	r.removalStored = r.removalStored || r.storedByAll(l, r.lastRemoval)
 	return r.removalStored

@@ -95,7 +95,7 @@ func TestMutationsKeptTwice(t *testing.T) {
 var seen = []string{"ACK_EARLY", "ADMIT_EARLY", "READ_UNCOMMITTED"}
 
 // rosterRules count only where Raft's state is lost.
-var rosterRules = []string{"R1", "R2", "R3", "UNSURE"}
+var rosterRules = []string{"D1", "D2", "D3", "UNSURE"}
 
 var measure = flag.Bool("measure", false, "for every rule, count the histories that notice its absence")
 

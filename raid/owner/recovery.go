@@ -47,7 +47,7 @@ func contradicted(v *raid.Volume, reports []diskReport) bool {
 // trustedDisks returns the disks that held everything that was answered when the newest known
 // in-sync list was written, or why it is too early to rely on it. If writes were answered later
 // without one of these disks, then by others that are missing now and have k shards of every
-// extent: the disks left in W were told first (R3).
+// extent: the disks left in W were told first (D3).
 func trustedDisks(v *raid.Volume, reports []diskReport) (in raid.DiskSet, why string) {
 	var here raid.DiskSet
 	for _, r := range reports {

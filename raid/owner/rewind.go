@@ -109,7 +109,7 @@ func rewindFlaw(v *raid.Volume, r diskReport) string {
 	return ""
 }
 
-// leftTogether returns the disks that a list names, and that know no later list. By R3 none of them
+// leftTogether returns the disks that a list names, and that know no later list. By D3 none of them
 // knows of a commit that another has missed, so their epoch can be ended as in a takeover.
 func leftTogether(v *raid.Volume, intact []diskReport, list *raid.InSyncList) *choice {
 	c := &choice{}

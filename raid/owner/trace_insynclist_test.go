@@ -12,9 +12,9 @@ import (
 
 func init() {
 	stories = append(stories, []story{
-		{"R1", answeredWhenAllHaveStarted},
-		{"R2", namedWhenCaughtUp},
-		{"R3", othersAreToldFirst},
+		{"D1", answeredWhenAllHaveStarted},
+		{"D2", namedWhenCaughtUp},
+		{"D3", othersAreToldFirst},
 		{"UNSURE", aPossiblyNewerDiskIsAwaited},
 		{"ACCEPTED", aDiscardedNewerDiskIsResynced},
 		{"WIPED_EARLY", wipedDiskKnowsThatItIsOut},
@@ -55,7 +55,7 @@ func rostered(t testing.TB, l Layout) (*trace, *tracedOwner) {
 	return tr, o
 }
 
-// answeredWhenAllHaveStarted (R1): the takeover keeps write 2, which C never received. If Raft
+// answeredWhenAllHaveStarted (D1): the takeover keeps write 2, which C never received. If Raft
 // loses the takeover before any disk has recorded it, and A is missing, then write 2 is lost.
 func answeredWhenAllHaveStarted(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
@@ -78,7 +78,7 @@ func answeredWhenAllHaveStarted(t testing.TB) {
 	tr.heal()
 }
 
-// namedWhenCaughtUp (R2): C is resyncing. Write 2 commits on A alone, and C's last Fill is
+// namedWhenCaughtUp (D2): C is resyncing. Write 2 commits on A alone, and C's last Fill is
 // acknowledged before C has that write. Then A is lost.
 func namedWhenCaughtUp(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
@@ -101,7 +101,7 @@ func namedWhenCaughtUp(t testing.TB) {
 	tr.heal()
 }
 
-// othersAreToldFirst (R3): C has become stale, but B has not recorded that yet. Write 2 changes
+// othersAreToldFirst (D3): C has become stale, but B has not recorded that yet. Write 2 changes
 // only A. Then A is lost.
 func othersAreToldFirst(t testing.TB) {
 	tr, o := rostered(t, Layout{K: 2, M: 1, UnitBytes: 4096})
