@@ -143,7 +143,7 @@ func (s *State) Apply(index uint64, data []byte) Result {
 	before := s.History()
 	r := s.applyDecoded(index, h, b, err)
 	if r.Stop == nil && s.Has(CapHistories) {
-		s.Recoveries.History = before.extend(index, data, h, b)
+		s.Recoveries.History = before.extend(index, data, h, b, s.Has(CapYield))
 		if r.OK() && (r.Node != 0 || len(before.Marks) == 0) {
 			s.Credentials.Ledger = s.Credentials.Ledger.with(s.Nodes)
 		}

@@ -12,7 +12,7 @@ import (
 const DivergenceKey = "divergence"
 
 // ErrDiverged says that an operator must choose between two histories.
-var ErrDiverged = errors.New("the cluster has two histories, because machines were restored from older images")
+var ErrDiverged = errors.New("the cluster has two histories, after a restore or because disks lost writes")
 
 // Divergence is the evidence that a cluster has two histories.
 type Divergence struct {

@@ -126,6 +126,7 @@ const (
 	CapDuties        Capability = 15 // nodes record which optional services they run
 
 	CapFormerHosts Capability = 16 // Access.Former
+	CapYield       Capability = 16 // History.Decided: a history that has only added bookkeeping yields
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"bytes"
 	"cmp"
 	"slices"
 
@@ -52,6 +53,9 @@ type RaiseFloors struct {
 
 // CommandType returns the tag on the wire.
 func (*RaiseFloors) CommandType() string { return "floors" }
+
+// IsRaiseFloors reports whether an encoded command is a RaiseFloors, without decoding it.
+func IsRaiseFloors(data []byte) bool { return bytes.HasPrefix(data, []byte(`{"v":1,"type":"floors",`)) }
 
 func (*RaiseFloors) needs() Capability { return CapCommitFloors }
 

@@ -14,6 +14,10 @@ type History struct {
 	Marks   []Mark   `json:"marks,omitempty"`   // oldest first; a command replaces the slice
 	Dropped uint64   `json:"dropped,omitempty"` // marks up to this index are forgotten
 
+	// Decided is the digest at the last decision: a command that was not bookkeeping. It is 0 below
+	// CapYield.
+	Decided uint64 `json:"decided,omitempty"`
+
 	// Reverted says that a history below CapHistories is known not to lead to the upgrade.
 	Reverted bool `json:"reverted,omitempty"`
 }
@@ -30,6 +34,8 @@ type Mark struct {
 	Position
 	After   uint64 `json:"after"`    // the index of the previous command
 	AfterMs int64  `json:"after_ms"` // and its time
+
+	Decided uint64 `json:"decided,omitempty"` // History.Decided before this command
 }
 
 // MaxMarks bounds History.Marks. A node that has missed more marks cannot be compared.
@@ -47,7 +53,7 @@ func (s *State) History() History {
 // extend returns h with one more command. Restored machines must elect a leader, whose empty entry
 // leaves a gap in the indexes. If they were restored with their memory, they keep their leader, but
 // revoke the leases of the others.
-func (h History) extend(index uint64, data []byte, header Header, b Body) History {
+func (h History) extend(index uint64, data []byte, header Header, b Body, notesDecisions bool) History {
 	before := h.Last
 	chain := binary.BigEndian.AppendUint64(nil, before.Digest)
 	chain = binary.BigEndian.AppendUint64(chain, index)
@@ -56,7 +62,11 @@ func (h History) extend(index uint64, data []byte, header Header, b Body) Histor
 	_, revokes := b.(*NodeRevoke)
 	elected := index != before.Index+1
 	if elected || revokes || len(h.Marks) == 0 {
-		h.Marks = append(slices.Clip(h.Marks), Mark{Position: h.Last, After: before.Index, AfterMs: before.WallMs})
+		mark := Mark{Position: h.Last, After: before.Index, AfterMs: before.WallMs, Decided: h.Decided}
+		h.Marks = append(slices.Clip(h.Marks), mark)
+	}
+	if notesDecisions && !IsBookkeeping(b) {
+		h.Decided = h.Last.Digest
 	}
 	if len(h.Marks) > MaxMarks {
 		h.Dropped, h.Marks = h.Marks[0].Index, h.Marks[1:]

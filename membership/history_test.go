@@ -20,7 +20,7 @@ func continued(h History, wallMs int64, steps string) History {
 			b = &NodeRevoke{}
 		}
 		if step != 'e' {
-			h = h.extend(index, []byte{byte(wallMs)}, Header{WallMs: wallMs}, b)
+			h = h.extend(index, []byte{byte(wallMs)}, Header{WallMs: wallMs}, b, false)
 		}
 	}
 	return h

@@ -24,6 +24,7 @@ const (
 	EventRival                          // another cluster on the SAN is the same shelf: Text
 	EventOperator                       // an operator did something through the node Node: Text
 	EventHost                           // an NVMe host came, went or was refused: Text
+	EventYielded                        // this node takes the state of Node, and restarts: Text
 )
 
 // Event is something for the log and for tests. Fields that do not apply are zero.

@@ -8,13 +8,17 @@ import (
 )
 
 // histories notices when this node and a peer have applied different commands. Nodes send their
-// history first on each connection, and again whenever it gets a mark. So a peer halts before it
-// receives anything that depends on the other history.
+// history first on each connection, and again whenever it gets a mark. So a peer halts or yields
+// before it receives anything that depends on the other history.
 type histories struct {
 	peers      map[raid.NodeID]*wire.History // as last received on the present connections
 	upgraded   map[raid.NodeID]bool          // whether a peer had CapHistories when it connected
 	announced  uint64                        // the index of the newest mark that peers were sent
 	divergence *membership.Divergence        // nil: none is known
+
+	// estranged has the connected peers that are ignored until they or this node have yielded. The
+	// value says that this node yields, and has asked for the peer's state.
+	estranged map[raid.NodeID]bool
 }
 
 // Divergence returns why this node has halted, or nil. Only a recovery ends that.
@@ -24,15 +28,20 @@ func (n *Node) Divergence() *membership.Divergence { return n.histories.divergen
 func (n *Node) History() *wire.History {
 	view := n.group.View()
 	self := view.Member(n.opt.ID)
-	h := &wire.History{Voter: self != nil && !self.Learner, Divergence: n.Divergence()}
-	h.Own.History = n.State().History()
-	if row := n.State().Node(n.opt.ID); row != nil {
-		h.Own.Witness, h.Own.Nodes = row.Public, []string{row.Name}
-	}
+	h := &wire.History{Own: sideOf(n.State(), n.opt.ID), Voter: self != nil && !self.Learner,
+		Divergence: n.Divergence(), Term: n.group.AppliedTerm()}
 	if !n.State().Has(membership.CapHistories) {
 		h.LastEntry = n.group.EntrySum(n.State().Applied)
 	}
 	return h
+}
+
+func sideOf(s *membership.State, node raid.NodeID) membership.Side {
+	side := membership.Side{History: s.History()}
+	if row := s.Node(node); row != nil {
+		side.Witness, side.Nodes = row.Public, []string{row.Name}
+	}
+	return side
 }
 
 // isReverted reports whether a peer has continued from an image that predates the upgrade to
@@ -90,6 +99,12 @@ func (n *Node) compareHistory(from raid.NodeID, h *wire.History) {
 	if gone {
 		return
 	}
+	yields := n.settleByYielding(from, h)
+	h.Term = 0 // entries that reach this node from now on come from the present leader
+	if yields {
+		n.histories.peers[from] = h
+		return
+	}
 	n.judgeHistory(h)
 	if h.Own.History.Last.Index > s.Applied {
 		n.histories.peers[from] = h
@@ -111,7 +126,7 @@ func (n *Node) judgeHistory(h *wire.History) {
 	s, d := n.State(), n.Divergence()
 	switch told := h.Divergence; {
 	case d != nil:
-	case n.group.Stopped() != nil: // the state may be incomplete
+	case n.group.Stopped() != nil || n.group.Replacing(): // the state may be incomplete
 		return
 	case s.History().Diverges(h.Own.History), n.isReverted(h):
 		d = membership.NewDivergence(n.History().Own, h.Own)
@@ -137,11 +152,15 @@ func (n *Node) judgeHistory(h *wire.History) {
 func (n *Node) halt(d *membership.Divergence) {
 	n.histories.divergence = d
 	n.group.Halt()
+	n.giveUpTerm()
+	n.ready.event(Event{Kind: EventRefused, Text: report.Diverged(d).What})
+}
+
+func (n *Node) giveUpTerm() {
 	if n.lease.Term() != 0 {
 		n.termEnded()
 	}
 	n.ready.Flush = true
-	n.ready.event(Event{Kind: EventRefused, Text: report.Diverged(d).What})
 }
 
 // SignLedger proposes this node's signature. The caller repeats it until the state has it.

@@ -21,5 +21,14 @@ func TestMutationsOfHistories(t *testing.T) {
 		"HISTORY_REMOVED":  "TestARemovedNodeHaltsNoMember",
 		"KEEP_DISCARDS":    "TestADiskDeletesADiscardedHistoryFirst",
 		"HISTORY_REVERTED": "TestNodesRevertedToBeforeTheUpgradeAreNoticed",
+
+		"YIELD":          "TestLostFloorsHaltNothingInAnyBootOrder",
+		"YIELD_DEAF":     "TestANodeIgnoresAPeerThatHasYetToYield",
+		"YIELD_TAIL":     "TestEntriesOfAForgottenTermAreDropped",
+		"YIELD_FLOORS":   "TestFloorsThatProveALossAreNotDropped",
+		"YIELD_ACTIVATE": "TestALostActivationHalts",
+		"YIELD_DECIDED":  "TestTwoHistoriesHaltAllNodes",
+		"FLOOR_OVERDUE":  "TestFloorsThatProveALossAreNotDropped",
+		"FLOOR_COMMIT":   "TestAFloorCostsEachNodeOneWrite",
 	})
 }

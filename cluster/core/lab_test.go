@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"container/heap"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -129,6 +130,7 @@ type box struct {
 	conns    []raid.NodeID
 
 	divergence []byte // durable
+	logWrites  int
 
 	loses func(*wire.PeerMessage) bool // sees what it sends, and says which messages are lost; nil: none
 }
@@ -373,6 +375,11 @@ func (b *box) ready() {
 	}
 	l, life := b.lab, b.life
 	r := *b.node.Turn(l.now)
+	if errors.Is(r.Stop, membership.ErrYielded) {
+		b.kill()
+		b.start(true)
+		return
+	}
 	if r.Stop != nil {
 		l.t.Fatalf("node %d stops: %v", b.id, r.Stop)
 	}
@@ -455,6 +462,7 @@ func (b *box) store(r *Effects) {
 		b.unsaved = append(b.unsaved, r)
 		return
 	}
+	b.logWrites += len(r.Raft)
 	for _, w := range r.Raft {
 		batch := raftlog.Batch{Snapshot: w.Snapshot(), Compact: w.CompactTo}
 		if w.Append != nil {

@@ -121,6 +121,7 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.syncState(true)
 	n.histories.peers = map[raid.NodeID]*wire.History{}
 	n.histories.upgraded = map[raid.NodeID]bool{}
+	n.histories.estranged = map[raid.NodeID]bool{}
 	divergence, err := membership.DecodeDivergence(opt.Divergence)
 	if err != nil {
 		return nil, fmt.Errorf("cluster: node %d: stored divergence: %w", opt.ID, err)

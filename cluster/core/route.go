@@ -43,6 +43,7 @@ func (n *Node) PeerDown(nowNs int64, id raid.NodeID, reset bool) {
 	n.group.Unreachable(id)
 	delete(n.histories.peers, id)
 	delete(n.histories.upgraded, id)
+	delete(n.histories.estranged, id)
 	if reset {
 		if h := n.book.last(id); h != nil { // last does not create a row: that of a removed node would stay forever
 			h.resets = true
@@ -211,7 +212,14 @@ func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 	n.tick(nowNs)
 	if m.History != nil && m.Relay == nil {
 		n.compareHistory(from, m.History)
+		if m.History.WantsState {
+			n.offerState(from)
+		}
 		n.takeGroup()
+		return
+	}
+	if n.estrangedFrom(from) {
+		n.takeOffer(from, m)
 		return
 	}
 	if n.Divergence() != nil {

@@ -42,6 +42,7 @@ func restoredMajority(t *testing.T) (*lab, *station) {
 	l.pass(second)
 	restore2, restore3 := l.box(2).takeImage(), l.box(3).takeImage()
 	host.put(1, 0, 2)
+	l.must(1, &membership.SetAutoDefragment{})
 	l.commitBarriers(1, 20)
 	restore2()
 	restore3()

@@ -516,7 +516,9 @@ func TestALostVoterDoesNotCountForEver(t *testing.T) {
 func TestWhatAMajorityHasForgottenIsNotLost(t *testing.T) {
 	forgetfulMajority(t, int(membership.CapHistories)-1).expectSector(1, 0, 2)
 
-	l := forgetfulMajority(t, membership.MaxFeatureLevel).lab
+	forgetfulMajority(t, membership.MaxFeatureLevel).expectSector(1, 0, 2) // the majority yields
+
+	l := forgetfulMajority(t, int(membership.CapYield)-1).lab
 	l.until("all nodes have noticed the two histories", func() bool {
 		return !slices.ContainsFunc(l.boxes, func(b *box) bool { return b.node.Divergence() == nil })
 	})

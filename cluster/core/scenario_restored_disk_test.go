@@ -29,7 +29,7 @@ func newImagedMirror(t *testing.T, thin bool) *imagedMirror {
 		Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}).Volume
 	m.host = m.station(1)
 	m.host.fill(0, 4, 1)
-	m.pass(8 * second)
+	m.pass(14 * second)
 	m.image = m.box(2).volumes[volumeAt{2, m.vol}].Copy()
 	m.host.fill(0, 4, 2)
 	m.host.shut()
@@ -89,7 +89,7 @@ func TestARestoredDiskWaitsForItsMirror(t *testing.T) {
 			m.must(3, &membership.Handoff{Vol: m.vol, Epoch: m.data().Epoch, Rest: true})
 			m.until("the volume is off", func() bool { return m.data().Released == m.data().Epoch })
 		} else {
-			m.pass(7 * second)
+			m.pass(13 * second)
 		}
 		m.restore()
 		if siteOff {
@@ -103,7 +103,7 @@ func TestARestoredDiskWaitsForItsMirror(t *testing.T) {
 
 func TestAnAcceptedImageOverwritesTheDiskThatReturns(t *testing.T) {
 	m := newImagedMirror(t, true)
-	m.pass(7 * second)
+	m.pass(13 * second)
 	m.restore()
 	m.expectStopped("went back", "--old-data")
 	m.keep(false)
@@ -159,7 +159,7 @@ func TestFloorsCostOneEntryPerPeriodAndNoneWhenIdle(t *testing.T) {
 		}
 		l.pass(second)
 	}
-	l.pass(8 * second)
+	l.pass(14 * second)
 	busy := node.State().Applied
 	if entries := int64(busy - before); entries == 0 || entries > (l.now-startNs)/floorsEveryNs {
 		t.Errorf("%d entries in %d s", entries, (l.now-startNs)/second)
@@ -170,6 +170,27 @@ func TestFloorsCostOneEntryPerPeriodAndNoneWhenIdle(t *testing.T) {
 	l.pass(20 * second)
 	if idle := node.State().Applied - busy; idle > 0 {
 		t.Errorf("%d entries while idle", idle)
+	}
+}
+
+func TestAFloorCostsEachNodeOneWrite(t *testing.T) {
+	l := runningLab(t, 3)
+	l.create(1, 2, 1)
+	host := l.station(1)
+	host.writeUntilFloor(1, 1)
+	before := l.box(1).node.State().Applied
+	for _, b := range l.boxes {
+		b.logWrites = 0
+	}
+	for range 3 {
+		host.writeUntilFloor(1, 2)
+	}
+	for _, b := range l.boxes {
+		hard, _, _ := b.log.InitialState()
+		applied := b.node.State().Applied
+		if applied != before+3 || b.logWrites != 3 || hard.GetCommit() != applied-1 {
+			t.Errorf("node %d: %d writes for entries %d to %d; stored: %v", b.id, b.logWrites, before+1, applied, hard)
+		}
 	}
 }
 
@@ -193,9 +214,9 @@ func TestFloorsOfTheLargestClusters(t *testing.T) {
 		write := aoe.ATA{AFlags: aoe.AFlagExtended | aoe.AFlagWrite, Sectors: 8, Command: aoe.ATAWriteExt}
 		l.transmit(nil, append(aoe.AppendATARequest(nil, header, write), make([]byte, raid.BlockBytes)...))
 	}
-	l.pass(10 * second)
+	l.pass(14 * second)
 	if i := slices.IndexFunc(s.Volumes, func(v *membership.Volume) bool { return s.Floor(v.ID()).Seq == 0 }); i >= 0 {
-		t.Errorf("volume %d has no floor ten seconds after a write", i)
+		t.Errorf("volume %d has no floor 14 s after a write", i)
 	}
 	// The two steps after a write may fall into two periods.
 	if entries := int(s.Applied - before); entries > 2*(volumes/membership.FloorsPerCommand+1) {

@@ -124,6 +124,8 @@ func (x *recorder) observed(c *core.Event) {
 	case c.Kind == core.EventRefused, c.Kind == core.EventRival:
 		e.Kind, e.Node, e.Message = api.EventNode, self.Name, self.Name+": "+c.Text
 		e.Severity, e.Outcome = api.SeverityError, api.OutcomeFailed
+	case c.Kind == core.EventYielded:
+		e.Kind, e.Node, e.Message = api.EventNode, self.Name, self.Name+": "+c.Text
 	case c.Kind == core.EventHost:
 		e.Kind, e.Node, e.Message = api.EventNode, self.Name, self.Name+": "+c.Text
 		if c.Bad {

@@ -24,6 +24,7 @@ var eventMessages = map[core.EventKind]string{
 	core.EventRival:     "shelf conflict on the SAN",
 	core.EventOperator:  "operator command",
 	core.EventHost:      "NVMe host event",
+	core.EventYielded:   "Raft log replaced",
 }
 
 var volumeMessages = map[raid.OwnerEventKind]string{

@@ -42,7 +42,7 @@ var eventNames = map[core.EventKind]string{
 	core.EventBooted: "booted", core.EventTermEnded: "term_ended", core.EventLease: "lease", core.EventLeader: "leader",
 	core.EventTakeover: "takeover", core.EventVolume: "volume", core.EventRaft: "raft", core.EventDecision: "decision",
 	core.EventDropped: "dropped", core.EventDisk: "disk", core.EventRefused: "refused", core.EventRival: "rival",
-	core.EventOperator: "operator", core.EventHost: "host",
+	core.EventOperator: "operator", core.EventHost: "host", core.EventYielded: "yielded",
 }
 
 func newMetrics(r *Runtime) metrics {

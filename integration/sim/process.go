@@ -2,6 +2,7 @@ package sim
 
 import (
 	"encoding/binary"
+	"errors"
 	"fmt"
 	"reflect"
 	"slices"
@@ -311,7 +312,10 @@ func (p *process) ready() {
 		p.event(e)
 		p.w.checks.evictions.event(p, e)
 	}
-	if r.Stop != nil && p.current() {
+	if errors.Is(r.Stop, membership.ErrYielded) && p.current() {
+		p.w.count.hit("node yields")
+		p.after(0, func() { p.h.crashIf(p) }) // its guardian starts it again
+	} else if r.Stop != nil && p.current() {
 		p.w.fail("node %d stops: %v", p.index+1, r.Stop)
 	}
 	effects := []func(){

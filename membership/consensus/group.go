@@ -54,8 +54,9 @@ type Observer interface {
 // If a write fails, the node must stop.
 type StorageWrite struct {
 	Seq uint64
-	// Append is a MsgStorageAppend: a snapshot from the leader, entries and hard state. It is nil
-	// for a local snapshot: then save Snapshot(), and drop the log up to CompactTo.
+	// Append is a MsgStorageAppend: a snapshot from the leader, entries and hard state; or a MsgSnap
+	// from Replace. It is nil for a local snapshot: then save Snapshot(), and drop the log up to
+	// CompactTo.
 	Append    *raftpb.Message
 	CompactTo uint64
 
@@ -113,6 +114,8 @@ type Group struct {
 	lastAtStart uint64 // see Replaying
 
 	votersApplied map[raid.NodeID]uint64 // see VoterApplied
+	replacedAt    uint64                 // the StorageWrite that replaces the log; 0: none
+	delayed       delayedCommit
 }
 
 // Bootstrap returns the initial snapshot of a cluster's first node: one voter and an empty state.
@@ -255,6 +258,7 @@ func (g *Group) Tick(nowNs int64) {
 	}
 	g.ticks(min(g.slowedTicks(ticks), int64(most)))
 	g.resendSnapshots(nowNs)
+	g.storeOverdueCommit(nowNs)
 	g.pump()
 }
 
@@ -470,6 +474,9 @@ func (g *Group) Unreachable(n raid.NodeID) {
 
 // Stored says that all StorageWrites up to seq are durable.
 func (g *Group) Stored(seq uint64) {
+	if g.Replacing() && seq >= g.replacedAt {
+		g.stop = membership.ErrYielded
+	}
 	for g.stop == nil && g.taken > 0 && g.writes[0].Seq <= seq {
 		w := g.writes[0]
 		g.writes = g.writes[1:]
@@ -480,17 +487,20 @@ func (g *Group) Stored(seq uint64) {
 		if s := w.Append.GetSnapshot(); !raft.IsEmptySnap(s) {
 			g.restore(s)
 		}
-		for _, m := range w.Append.GetResponses() {
-			if m.GetTo() == uint64(g.opt.Node) {
-				if err := g.rn.Step(m); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
-					panic(fmt.Sprintf("membership: raft refuses its own %s: %v", m.GetType(), err))
-				}
-			} else {
-				g.out.Messages = append(g.out.Messages, m)
-			}
-		}
+		g.respond(w.Append)
 	}
 	g.pump()
+}
+
+// respond delivers the messages that have waited for a MsgStorageAppend.
+func (g *Group) respond(stored *raftpb.Message) {
+	for _, m := range stored.GetResponses() {
+		if m.GetTo() != uint64(g.opt.Node) {
+			g.out.Messages = append(g.out.Messages, m)
+		} else if err := g.rn.Step(m); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
+			panic(fmt.Sprintf("membership: raft refuses its own %s: %v", m.GetType(), err))
+		}
+	}
 }
 
 // Take returns the effects since the last call.
@@ -515,7 +525,7 @@ func (g *Group) pump() {
 				} else if !raft.IsEmptySnap(m.GetSnapshot()) {
 					g.last = m.GetSnapshot().GetMetadata().GetIndex()
 				}
-				g.write(StorageWrite{Append: m})
+				g.store(&rd, m)
 			case raftpb.MsgStorageApply:
 				for _, e := range m.GetEntries() {
 					if g.apply(e); g.stop != nil {

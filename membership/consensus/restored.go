@@ -19,7 +19,9 @@ func (g *Group) Halt() {
 	}
 }
 
-func (g *Group) halted() bool { return errors.Is(g.stop, membership.ErrDiverged) }
+func (g *Group) halted() bool {
+	return errors.Is(g.stop, membership.ErrDiverged) || errors.Is(g.stop, errReplacing)
+}
 
 // VoterApplied says that a connected voter has applied the log up to index. That holds until
 // Unreachable. A leader that lacks these entries steps down.

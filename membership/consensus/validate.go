@@ -118,12 +118,20 @@ func validateAppend(m *raftpb.Message) error {
 	return nil
 }
 
-func (g *Group) validateSnapshot(m *raftpb.Message) error {
+func validateSnapshotMeta(m *raftpb.Message) error {
 	meta := m.GetSnapshot().GetMetadata()
 	if meta.GetIndex() == 0 || meta.GetIndex() > maxIndex || meta.GetTerm() == 0 ||
 		meta.GetTerm() > m.GetTerm() || !confStateOK(meta.GetConfState()) {
 		return fmt.Errorf("snapshot at index %d, term %d: %w", meta.GetIndex(), meta.GetTerm(), membership.ErrInvalid)
 	}
+	return nil
+}
+
+func (g *Group) validateSnapshot(m *raftpb.Message) error {
+	if err := validateSnapshotMeta(m); err != nil {
+		return err
+	}
+	meta := m.GetSnapshot().GetMetadata()
 	if meta.GetIndex() <= g.applied {
 		return nil // Raft then only tells the leader how far this log goes
 	}

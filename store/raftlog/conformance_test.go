@@ -334,3 +334,25 @@ func TestOpenRefusesDamage(t *testing.T) {
 		t.Errorf("a part of a file: %v", err)
 	}
 }
+
+func TestAReplacementDropsANewerLog(t *testing.T) {
+	snapshot := func(index uint64) *raftpb.Snapshot {
+		return &raftpb.Snapshot{Data: []byte{byte(index)}, Metadata: &raftpb.SnapshotMetadata{Index: &index,
+			Term: new(uint64(1)), ConfState: &raftpb.ConfState{Voters: []uint64{1}}}}
+	}
+	eachStore(t, func(t *testing.T, s store, reopen func(store) store) {
+		old := Batch{Snapshot: snapshot(9), Entries: []*raftpb.Entry{{Index: new(uint64(10)), Term: new(uint64(1))}}}
+		replacement := BatchOf(&raftpb.Message{Type: raftpb.MsgSnap.Enum(), Snapshot: snapshot(5),
+			Term: new(uint64(2)), Commit: new(uint64(5))})
+		if err := s.Write(old, replacement); err != nil {
+			t.Fatal(err)
+		}
+		s = reopen(s)
+		last, _ := s.LastIndex()
+		got, _ := s.Snapshot()
+		hard, _, _ := s.InitialState()
+		if last != 5 || got.GetData()[0] != 5 || hard.GetCommit() != 5 {
+			t.Errorf("the log ends at %d, with snapshot %v and %v", last, got, hard)
+		}
+	})
+}

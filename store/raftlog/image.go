@@ -20,6 +20,8 @@ type KV struct {
 
 // Batch is what becomes durable together, in this order: Snapshot, Entries, HardState, Compact, Meta.
 type Batch struct {
+	// Replace first drops the log and its snapshot, even if they are newer than Snapshot.
+	Replace bool
 	// Snapshot replaces the stored one if it is newer. If the log has the entry with its index and term the log stays; otherwise the log is dropped
 	// and continues after the snapshot.
 	Snapshot *raftpb.Snapshot
@@ -32,8 +34,9 @@ type Batch struct {
 }
 
 // BatchOf returns what a MsgStorageAppend of raft asks for. Its messages and entries are shared, not copied.
+// A MsgSnap in its place replaces the log: see consensus.Group.Replace.
 func BatchOf(m *raftpb.Message) Batch {
-	b := Batch{Entries: m.GetEntries()}
+	b := Batch{Entries: m.GetEntries(), Replace: m.GetType() == raftpb.MsgSnap}
 	if !raft.IsEmptySnap(m.GetSnapshot()) {
 		b.Snapshot = m.GetSnapshot()
 	}
@@ -82,6 +85,12 @@ type change struct {
 // spare capacity of im.ents, so only one successor of an image may be kept.
 func (im image) apply(b Batch) (image, change, error) {
 	var c change
+	if b.Replace {
+		if raft.IsEmptySnap(b.Snapshot) {
+			return im, c, fmt.Errorf("%w: a replacement without a snapshot", errBatch)
+		}
+		im.snapshot, im.base, im.ents = nil, entryID{}, nil
+	}
 	if s := b.Snapshot; !raft.IsEmptySnap(s) && s.GetMetadata().GetIndex() > im.snapshot.GetMetadata().GetIndex() {
 		id := entryID{s.GetMetadata().GetIndex(), s.GetMetadata().GetTerm()}
 		if t, err := im.term(id.index); err != nil || t != id.term {

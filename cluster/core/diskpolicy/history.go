@@ -39,11 +39,13 @@ func (u LastUse) datedBy(s *membership.State) bool {
 // ahead reports whether the state lacks something that has happened to a disk. The node will either
 // catch up or diverge. Until then, volumes could overwrite newer data on the disk.
 func (u LastUse) ahead(s *membership.State) bool {
-	return u.datedBy(s) && u.History.Last.Index > s.Applied
+	return u.datedBy(s) && u.History.Last.Index > s.Applied && !u.History.Diverges(s.History())
 }
 
+// diverges reports whether a disk was used in another history. One that has only added bookkeeping
+// does not count: its nodes yield, and the backups on their disks outlast that.
 func (u LastUse) diverges(s *membership.State) bool {
-	return u.datedBy(s) && u.History.Diverges(s.History())
+	return u.datedBy(s) && u.History.Diverges(s.History()) && !u.History.ExpendableBeside(s.History())
 }
 
 // refuseOtherHistory refuses a disk whose history has diverged, and halts the node if hosts may be

@@ -47,6 +47,21 @@ func TestADiskOfAnotherHistoryIsNotOpened(t *testing.T) {
 	}
 }
 
+func TestADiskWithLostBookkeepingIsOpened(t *testing.T) {
+	for decided, want := range map[uint64]string{7: "recover d", 8: "halt d, close d"} {
+		x := newTable(t, membership.Disk{ID: 3, Node: 1, UUID: membership.UUID{1}, AttachGen: 1})
+		x.s.Applied, x.s.Recoveries.History = 9, historyAt(9, 3)
+		x.s.Recoveries.History.Marks[1].Decided = 7
+		x.p.Use(x.now, "d", store.Identity{})
+		x.expect(0, "probe d")
+		d := x.p.At("d")
+		d.LastUse = LastUse{Cluster: cluster, Node: 1, History: historyAt(20, 4)}
+		d.LastUse.History.Decided = decided
+		x.p.Read(x.now, x.s, d, ident(1, 3, 1), nil)
+		x.expect(0, want)
+	}
+}
+
 func TestADiskWaitsUntilItsNodeHasCaughtUp(t *testing.T) {
 	x := newTable(t, membership.Disk{ID: 3, Node: 1, UUID: membership.UUID{1}, AttachGen: 1})
 	x.s.Applied, x.s.Recoveries.History = 5, historyAt(5, 3)

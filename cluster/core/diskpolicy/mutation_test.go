@@ -12,6 +12,7 @@ func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"LATE_DISK":          "TestALateRecoveryDoesNotDisplaceTheReplacementDisk",
 		"HISTORY_DISK_NEWER": "TestADiskOfAnotherHistoryIsNotOpened",
+		"YIELD_DISK":         "TestADiskWithLostBookkeepingIsOpened",
 		"HISTORY_DISK":       "TestADiskOfAnotherHistoryIsNotOpened",
 	})
 }

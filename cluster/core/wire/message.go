@@ -60,6 +60,9 @@ type History struct {
 	Divergence *membership.Divergence // why the sender has halted; nil: it has not
 
 	LastEntry uint32 // below membership.CapHistories: the checksum of its last command; 0: unknown
+
+	Term       uint64 // the Raft term of the sender's last applied entry; 0: unknown
+	WantsState bool   // the sender yields, and asks for a Raft snapshot
 }
 
 // ReleaseVolume asks an owner to release a volume that is to be deleted.

@@ -39,6 +39,8 @@ const (
 	ExitWorkerDied = 10
 	// ExitRefused is the worker's own as well: it did not begin to serve, for a reason that another start does not take away.
 	ExitRefused = 4
+	// ExitRestart is the worker's alone: it asks to be started again, even without Options.Restart.
+	ExitRestart = 11
 )
 
 const (
@@ -86,7 +88,7 @@ func Guard(opt Options) (int, error) {
 		switch {
 		case err != nil: // there may be no memory for it just now, or its binary is being replaced
 			opt.Log.Error("the worker could not be restarted", "err", err)
-		case !asked:
+		case !asked && code != ExitRestart:
 			opt.Log.Error("the worker has ended unexpectedly", "code", code)
 		}
 		// The proof is taken before a new worker may take the lock; telling it takes longer and goes on beside the restart.
@@ -97,7 +99,7 @@ func Guard(opt Options) (int, error) {
 		case asked:
 			<-told
 			return code, nil
-		case !opt.Restart:
+		case !opt.Restart && code != ExitRestart:
 			<-told
 			return ExitWorkerDied, nil
 		}

@@ -93,6 +93,7 @@ var finishBrings = map[int][]string{
 	16: {
 		"fence_clade refuses a host that was never attached",
 		"protection of volumes against deletion: clade volume protect",
+		"the cluster restarts without an operator if system disks lose their last seconds in a power cut",
 	},
 }
 

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"os"
 	"os/signal"
@@ -23,6 +24,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/ctl"
 	"clade/integration/lab/outside"
+	"clade/membership"
 )
 
 // serveFlags are the flags of serve. The worker gets the same ones as the guardian.
@@ -287,6 +289,9 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	go f.listed.add(cmd.Context(), r, log)
 	select {
 	case <-r.Done():
+		if errors.Is(r.Err(), membership.ErrYielded) {
+			return refusal.Fail(guardian.ExitRestart, "", "")
+		}
 		return ctl.LocalError(r.Err()) // a second process of the same node is refused, not restarted
 	case <-hidden(cmd.Context(), f.dir, r.Identity()):
 		stopNode(r, 0, c.DrainBound(), log)
