@@ -270,7 +270,7 @@ func (o *Owner) openStream(x *disk) {
 	o.stream++
 	x.restart(o.stream, o.next-1, o.now)
 	m := o.v.Member(x.id)
-	start := &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.v.Hist, End: o.end, Forced: x.clearDamage,
+	start := &raid.ReqStart{Acked: x.chain.confirmed, Hist: o.historyFor(x.id), End: o.end, Forced: x.clearDamage,
 		Since: m.Since, Shards: x.shards, InSyncList: o.lists.sendTo(x, 0, o.now)}
 	start.ProtectedFrom = o.v.Protection(x.id).From
 	if m.Stale > 0 && !o.v.KeepsOldCopies() {

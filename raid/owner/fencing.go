@@ -49,6 +49,7 @@ type choice struct {
 	c0, end  raid.Seq
 	forced   bool
 	unsure   bool
+	rewinds  bool
 	short    bool         // too many disks are permanently lost
 	begun    []raid.Epoch // if unsure: see begun
 	mayBeOld bool         // the previous epoch was short too, so disks of f may have kept old data

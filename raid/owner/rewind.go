@@ -41,8 +41,19 @@ func (f *fencing) decideRewind(v *raid.Volume, waitedNs, waitNs int64) (c *raid.
 		f.cancelsRewind = true
 		return nil, "the rewind is cancelled: " + why
 	}
-	f.choice = best
+	f.choice, best.rewinds = best, true
 	return &raid.VolumeCommand{Kind: raid.CmdActivate, Rewind: true, F: best.f, C0: best.c0, End: best.end}, ""
+}
+
+// historyFor returns the ends of epochs for a disk's Start. A rewind may keep an image from an epoch
+// that has been trimmed from the history. Without an end for that epoch, the disk could not tell
+// which of its records count, and would report itself damaged.
+func (o *Owner) historyFor(d raid.DiskID) []raid.HistRange {
+	hist, c := o.v.Hist, o.fence.choice
+	if !c.rewinds || !c.f.Has(d) || len(hist) == 0 || hist[0].From == 1 {
+		return hist
+	}
+	return slices.Concat([]raid.HistRange{{From: 1, To: hist[0].From - 1, End: c.end}}, hist)
 }
 
 // rewindChoice finds the newest batch as of which some of the candidates hold the whole volume.

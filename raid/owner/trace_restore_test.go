@@ -21,6 +21,7 @@ func init() {
 		{"KNOWN_END", aStaleDiskDatesTheLastInSyncDisk},
 		{"SECOND_STEP", anImageThatLacksOneWriteIsNoticed},
 		{"COPY_STEPS", anImageOfAnUnfinishedMigrationIsNoticed},
+		{"REWIND_TRIMMED", anImageOfATrimmedEpochIsAccepted},
 		{"KEEP_NEWER", aDiskWithNewerWritesStopsTheVolume},
 		{"DISCARDED", theRestoredSideIsKept},
 		{"AWAITS_WIPE", aFailoverPrecedesTheWipeOfADiscardedSide},
@@ -131,6 +132,24 @@ func TestAnOperatorAcceptsAnImage(t *testing.T) {
 		tr.want = map[int]byte{0: 1, 1: 0}
 		tr.heal()
 	}
+}
+
+// The image still has a record in its journal, and the history no longer knows that record's epoch.
+func anImageOfATrimmedEpochIsAccepted(t testing.TB) {
+	tr, w := rostered(t, mirrorLayout)
+	w.write(0, 2)
+	image := tr.disk(diskB).Copy()
+	for len(tr.v.Hist) == 0 || tr.v.Hist[0].From == 1 {
+		w = w.restart()
+		tr.writesFor(w, 2, 100)
+	}
+	w = w.takeoverAbove()
+	tr.disks[diskB-1] = image
+	tr.lose(diskA)
+	w.mustWaitBecauseOf(diskB)
+	tr.keep(diskB)
+	tr.want = map[int]byte{0: 2, 1: 0}
+	tr.heal()
 }
 
 func TestAnImageThatLacksNoWriteIsServed(t *testing.T) {
