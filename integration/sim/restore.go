@@ -365,7 +365,7 @@ func (r *restorer) admitEvidence(h *host) {
 		for _, d := range h.disks {
 			switch f := l.fork; {
 			case f == nil || f.known[d] <= f.commit || r.w.replacedWhileDown(s, d):
-			case h.staysDown(h.newestCopy()):
+			case h.staysDown(h.newestCopy()) || h.isRefused(s):
 				f.unreached[h] = max(f.unreached[h], f.known[d])
 			default:
 				f.commit = f.known[d]
@@ -394,6 +394,12 @@ func (w *world) replacedWhileDown(s *membership.State, d *hostDisk) bool {
 // so no running node can reach the writes on these disks. The manual states that limit.
 func (h *host) staysDown(onDisks *membership.Backup) bool {
 	return h.w.history.exempt.when(supersededEvidence, onDisks != nil && h.replacedIn(onDisks.State))
+}
+
+// isRefused is staysDown for a node whose disks have no backup of its replacement yet. It starts,
+// but exits before it has opened a disk, because the other nodes know its successor.
+func (h *host) isRefused(peers *membership.State) bool {
+	return h.staysDown(&membership.Backup{State: peers})
 }
 
 func (r *restorer) losesLog(h *host) bool {
