@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"time"
 
@@ -42,6 +43,22 @@ func (l *Lab) AwaitCopies(ctx context.Context) error {
 		}
 	}
 	return nil
+}
+
+// LastChange returns the index of the last Raft entry that is more than bookkeeping, once every node
+// has applied it. All nodes must run.
+func (l *Lab) LastChange(ctx context.Context) (index uint64, _ error) {
+	ctx, cancel := context.WithTimeout(ctx, commandMax)
+	defer cancel()
+	applied := uint64(0)
+	for _, n := range slices.Concat(l.Nodes, l.Nodes) {
+		at, err := l.awaitApplied(ctx, n.Name, applied)
+		if err != nil {
+			return 0, err
+		}
+		applied, index = at.applied, max(index, at.lastChange)
+	}
+	return index, nil
 }
 
 // patiently repeats do until it succeeds, or ctx ends.

@@ -55,22 +55,40 @@ func (l *Lab) TakeImages(names ...string) error {
 	if err != nil {
 		return err
 	}
+	return l.whilePaused(nodes, func() (err error) {
+		for k := 0; err == nil && k < len(nodes); k++ {
+			err = l.takeImage(nodes[k])
+		}
+		return err
+	})
+}
+
+// whilePaused stops those of the nodes that run, for the duration of do.
+func (l *Lab) whilePaused(nodes []int, do func() error) error {
 	running := slices.DeleteFunc(slices.Clone(nodes), func(i int) bool {
 		ps, err := l.processesOf(l.Nodes[i].Name)
 		return err == nil && (len(ps) == 0 || ps[0].State == 'T')
 	})
-	err = l.signalAll(running, unix.SIGSTOP)
-	for k := 0; err == nil && k < len(nodes); k++ {
-		err = l.takeImage(nodes[k])
+	err := l.signalAll(running, unix.SIGSTOP)
+	if err == nil {
+		err = do()
 	}
 	return errors.Join(err, l.signalAll(running, unix.SIGCONT))
 }
 
-func (l *Lab) takeImage(i int) error {
+func (l *Lab) clearImage(i int) error {
 	dir := l.imageDir(i)
 	if err := errors.Join(os.RemoveAll(dir), os.Mkdir(dir, 0o700)); err != nil {
 		return fmt.Errorf("lab: %w", err)
 	}
+	return nil
+}
+
+func (l *Lab) takeImage(i int) error {
+	if err := l.clearImage(i); err != nil {
+		return err
+	}
+	dir := l.imageDir(i)
 	if err := copyInto(dir, append(l.diskFiles(i), l.nodeDir(l.Nodes[i].Name))); err != nil {
 		return errors.Join(err, os.RemoveAll(dir))
 	}
@@ -79,21 +97,26 @@ func (l *Lab) takeImage(i int) error {
 
 // RestoreImages cuts the power of nodes, and restores a part of their images. The nodes stay off.
 func (l *Lab) RestoreImages(part ImagePart, names ...string) error {
-	nodes, err := l.allNamed(names)
-	if err != nil {
-		return err
-	}
-	for _, i := range nodes {
-		if _, err := os.Stat(l.imageDir(i)); err != nil {
-			return &UsageError{fmt.Errorf("lab: %s has no image; take one: clade lab fault image %[1]s --name %s",
-				l.Nodes[i].Name, l.Spec.Name)}
-		}
-	}
-	err = l.endRunning(nodes)
+	nodes, err := l.switchOffImaged(names)
 	for k := 0; err == nil && k < len(nodes); k++ {
 		err = l.restoreImage(nodes[k], part)
 	}
 	return err
+}
+
+// switchOffImaged cuts the power of nodes, unless one of them has no image.
+func (l *Lab) switchOffImaged(names []string) ([]int, error) {
+	nodes, err := l.allNamed(names)
+	if err != nil {
+		return nil, err
+	}
+	for _, i := range nodes {
+		if _, err := os.Stat(l.imageDir(i)); err != nil {
+			return nil, &UsageError{fmt.Errorf("lab: %s has no image; take one: clade lab fault image %[1]s --name %s",
+				l.Nodes[i].Name, l.Spec.Name)}
+		}
+	}
+	return nodes, l.endRunning(nodes)
 }
 
 func (l *Lab) restoreImage(i int, part ImagePart) error {

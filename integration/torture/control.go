@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"sync"
 	"time"
 
 	"clade/aoe/initiator"
@@ -21,6 +22,7 @@ type control struct {
 	rnd    *rand.Rand
 	counts *counters
 	io     context.Context
+	busy   *sync.Mutex
 	bad    func(what string, err error)
 }
 
@@ -46,6 +48,7 @@ func (c *control) run(ctx context.Context) {
 			}
 		}
 		a, b, out := all[0], all[1], all[2]
+		c.busy.Lock()
 		do, cancel := context.WithTimeout(c.io, opMax)
 		switch c.rnd.IntN(3) {
 		case 0:
@@ -56,6 +59,7 @@ func (c *control) run(ctx context.Context) {
 			err = c.reserve(do, a, b, out, n)
 		}
 		cancel()
+		c.busy.Unlock()
 		if err == nil {
 			c.counts.controls.Add(1)
 		}

@@ -22,7 +22,7 @@
 //     changes only the clone;
 //   - after each fault the cluster is healthy again by itself (`clade status --json`: complete, one living owner for each volume,
 //     epochs that never go back), and no process has ended that was not killed;
-//   - no node raises a false alarm about a restored machine;
+//   - no node raises a false alarm about a restored machine or a lost cache;
 //   - in the end all volumes are scrubbed, and no corruption is found;
 //   - `clade events` on every node lists each failover that the nodes have logged, in order, and
 //     still does after all nodes have lost power.

@@ -22,7 +22,8 @@ type nemesis struct {
 	log func(format string, args ...any)
 	hit map[string]bool // machines that are hurt now
 
-	tolerated int // how many machines the volumes may lose
+	tolerated  int // how many machines the volumes may lose
+	cachesLost int // power cuts in which a disk has lost something
 }
 
 // struck is an act with the node or machine that it hit, "all" for all.
@@ -139,6 +140,12 @@ func (n *nemesis) begin(ctx context.Context, s struck) error {
 		return l.Fill(s.node)
 	case Restore, RestoreAfterOutage:
 		return n.restore(ctx, s.act)
+	case DataCaches, SystemCaches:
+		lost, err := n.loseCaches(ctx, s.act)
+		if lost {
+			n.cachesLost++
+		}
+		return err
 	case LoseMost:
 		return l.LoseDirectories(n.most(s)...)
 	}
@@ -233,6 +240,8 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 		return l.Do(lab.FaultRestart, lab.AllNodes)
 	case RestoreAfterOutage:
 		return n.startRestoredFirst(ctx, s.act)
+	case DataCaches, SystemCaches:
+		return n.startAfterLostCaches(ctx, s.act)
 	case LoseMost:
 		_, err := l.Recover(ctx, l.Nodes[s.number%l.Spec.Nodes].Name)
 		return err

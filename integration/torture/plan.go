@@ -43,6 +43,8 @@ const (
 
 	Restore            Kind = "image restored"
 	RestoreAfterOutage Kind = "power loss of all, image restored"
+	DataCaches         Kind = "power loss of all, data disks lose their cache"
+	SystemCaches       Kind = "power loss of all, system disks lose their cache"
 )
 
 // trait says what a kind does to the budget of nodes that may be out.
@@ -66,7 +68,7 @@ var traits = []trait{
 // Kinds lists all kinds.
 func Kinds() []Kind {
 	var out []Kind
-	for _, t := range slices.Concat(traits, restoreTraits) {
+	for _, t := range slices.Concat(traits, restoreTraits, cacheTraits) {
 		out = append(out, t.kind)
 	}
 	return out

@@ -2,6 +2,7 @@ package torture
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"clade/integration/lab"
@@ -16,10 +17,10 @@ func everything() lab.Spec {
 // comes up.
 func TestPlanKeepsToItsBudget(t *testing.T) {
 	for m := 1; m <= 2; m++ {
-		p := newPlan(5, everything(), m, restoreTraits...)
+		p := newPlan(5, everything(), m, slices.Concat(restoreTraits, cacheTraits)...)
 		seen := map[Kind]int{}
 		overlaps := 0
-		for range 5000 {
+		for range 7000 {
 			r := p.next()
 			out := 0
 			for _, a := range r.acts {
@@ -48,7 +49,7 @@ func TestPlanKeepsToItsBudget(t *testing.T) {
 			}
 		}
 		if overlaps < 500 {
-			t.Errorf("m=%d: %d of 5000 rounds have two faults", m, overlaps)
+			t.Errorf("m=%d: %d of 7000 rounds have two faults", m, overlaps)
 		}
 	}
 }

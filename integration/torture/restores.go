@@ -34,15 +34,19 @@ type restorePlan struct {
 
 func (n *nemesis) planRestore(a act) restorePlan {
 	rnd := rand.New(rand.NewPCG(uint64(a.number), 0))
-	var machines []string
+	machines := n.shuffledMachines(rnd)
+	count := 1 + rnd.IntN(max(1, min(n.tolerated, (len(machines)-1)/2)))
+	parts := []lab.ImagePart{lab.WholeMachine, lab.WholeMachine, lab.SystemDisk, lab.DataDisks}
+	return restorePlan{parts[rnd.IntN(len(parts))], machines[:count], machines[count:]}
+}
+
+func (n *nemesis) shuffledMachines(rnd *rand.Rand) (machines []string) {
 	for _, i := range rnd.Perm(len(n.lab.Nodes)) {
 		if n.lab.Nodes[i].Nth == 0 {
 			machines = append(machines, n.lab.Nodes[i].Place())
 		}
 	}
-	count := 1 + rnd.IntN(max(1, min(n.tolerated, (len(machines)-1)/2)))
-	parts := []lab.ImagePart{lab.WholeMachine, lab.WholeMachine, lab.SystemDisk, lab.DataDisks}
-	return restorePlan{parts[rnd.IntN(len(parts))], machines[:count], machines[count:]}
+	return machines
 }
 
 // takeImages prepares a restore, and lets the load get ahead of the images.
@@ -77,7 +81,11 @@ func (n *nemesis) restore(ctx context.Context, a act) error {
 // startRestoredFirst ends a RestoreAfterOutage.
 func (n *nemesis) startRestoredFirst(ctx context.Context, a act) error {
 	p := n.planRestore(a)
-	order := slices.Concat(p.restored, p.others)
+	return n.startMajorityFirst(ctx, slices.Concat(p.restored, p.others))
+}
+
+// startMajorityFirst gives the first machines a head start.
+func (n *nemesis) startMajorityFirst(ctx context.Context, order []string) error {
 	for _, machine := range order[:len(order)/2+1] {
 		if err := n.lab.Do(lab.FaultRestart, machine); err != nil {
 			return err
@@ -87,10 +95,10 @@ func (n *nemesis) startRestoredFirst(ctx context.Context, a act) error {
 	return n.lab.Do(lab.FaultRestart, lab.AllNodes)
 }
 
-// checkAlarms checks that no node has reported two histories, nor an old disk without a restore.
+// checkAlarms checks that no node has reported two histories, nor an old disk that lost nothing.
 func (r *run) checkAlarms() {
 	alarms := []string{lab.AlarmNewerDisk, lab.AlarmHistories}
-	if !r.cfg.Restores {
+	if !r.cfg.Restores && !r.cfg.LostCaches {
 		alarms = append(alarms, lab.AlarmOldDisk)
 	}
 	for _, alarm := range alarms {

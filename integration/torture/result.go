@@ -28,6 +28,7 @@ type Result struct {
 	BlockDevices   bool        `json:"block_devices"`
 	NVMe           bool        `json:"nvme,omitempty"`
 	Restores       bool        `json:"restores,omitempty"`
+	LostCaches     bool        `json:"lost_caches,omitempty"`
 	Seed           uint64      `json:"seed"`
 	DurationMs     int64       `json:"duration_ms"`
 	Counts         Counts      `json:"operations"`

@@ -31,6 +31,8 @@ type Config struct {
 	Snapshots bool
 	// Restores adds faults that restore machines from images.
 	Restores bool
+	// LostCaches adds power cuts in which disks lose writes that they have acknowledged.
+	LostCaches bool
 	// Tell, if not nil, is called from time to time with the progress of the run. It must not block.
 	Tell func(Progress)
 }
@@ -74,7 +76,8 @@ type run struct {
 	stop    context.CancelFunc // ends all at a violation
 	under   []*Event           // of the round that is not over; nil: has not happened yet
 
-	cloning sync.Mutex // held while a clone exists
+	cloning     sync.Mutex // held while a clone exists
+	controlling sync.Mutex // held while a config string or a reservation changes
 
 	mu     sync.Mutex
 	result *Result
@@ -135,11 +138,15 @@ func newRun(cfg Config) (*run, error) {
 	s.VolatileCache = !s.BlockDevices // it would stand before all that a device does by itself
 	s.Slots, s.SizeBytes = max(s.Slots, loadedSlots+1), slotBytes
 	s.Loop.Offload = offload.Alternate
+	if cfg.LostCaches { // a disk must be copied within the lost seconds
+		*s = s.WithSmallDisks()
+	}
 	*s = s.WithDefaults()
 	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{},
 		switches: map[string]float64{}}
 	r.result = &Result{Shape: Shape(*s), Nodes: s.Nodes, Witnesses: s.Witnesses, Layout: s.Layout, SANPaths: s.SANPaths,
-		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, NVMe: s.NVMe, Restores: cfg.Restores, Seed: cfg.Seed}
+		PerMachine: s.PerMachine, BlockDevices: s.BlockDevices, NVMe: s.NVMe, Restores: cfg.Restores,
+		LostCaches: cfg.LostCaches, Seed: cfg.Seed}
 	layout, ok := raid.ParseLayout(s.Layout)
 	if !ok {
 		return nil, fmt.Errorf("torture: layout %q: write k+m, as in 2+1", s.Layout)
@@ -150,6 +157,9 @@ func newRun(cfg Config) (*run, error) {
 	var further []trait
 	if cfg.Restores {
 		further = restoreTraits
+	}
+	if cfg.LostCaches {
+		further = slices.Concat(further, cacheTraits)
 	}
 	r.plan = newPlan(cfg.Seed, *s, layout.M, further...)
 	return r, nil
@@ -219,7 +229,7 @@ func (r *run) startLoad(ctx, io context.Context, wg *sync.WaitGroup) {
 		wg.Go(func() { t.run(ctx) })
 	}
 	c := &control{host: r.host, shelf: r.lab.Spec.Shelf, slot: loadedSlots + 1, rnd: rand.New(rand.NewPCG(r.cfg.Seed, 3)), counts: &r.counts, io: io,
-		bad: func(what string, err error) { r.violation(what, err, nil) }}
+		busy: &r.controlling, bad: func(what string, err error) { r.violation(what, err, nil) }}
 	wg.Go(func() { c.run(ctx) })
 	if r.cfg.Snapshots {
 		wg.Go(func() {
@@ -290,6 +300,9 @@ func (r *run) round(ctx context.Context, rd round) {
 			r.violation("taking an image failed", err, nil)
 			return
 		}
+	}
+	if rd.acts[0].kind == SystemCaches {
+		defer r.pauseMetadata()()
 	}
 	r.countSwitches(ctx)
 	r.meter.reset()
@@ -417,6 +430,7 @@ func (r *run) finish() {
 	defer r.mu.Unlock()
 	res := r.result
 	res.Counts = r.counts.counts()
+	res.Counts.CachesLost = r.nemesis.cachesLost
 	res.DurationMs = time.Since(r.began).Milliseconds()
 	for _, e := range r.under {
 		if e != nil {

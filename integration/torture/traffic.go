@@ -37,6 +37,8 @@ type Counts struct {
 	Snapshots int64 `json:"snapshots"`           // that were verified through a clone
 	OverNVMe  int64 `json:"over_nvme,omitempty"` // of the reads and writes
 	Moved     int64 `json:"moved_blocks"`        // at least, by shrinking and defragmenting
+
+	CachesLost int `json:"caches_lost,omitempty"` // power cuts in which a disk has lost writes
 }
 
 type counters struct{ reads, writes, flushes, controls, checked, slices, snapshots, overNVMe, moved atomic.Int64 }

@@ -307,6 +307,11 @@ a stands for all nodes of the first rack.
   restore NODE[,NODE] cut its power, and restore its last image; it stays off until
                       restart. restore-system restores only the data directory, and
                       restore-disks only the disks
+  ignore-flushes NODE[,NODE]
+                      like image, but it keeps running: its disks may lose later writes
+  lose-cache NODE[,NODE] PERCENT
+                      cut its power; its disks lose that share of the pages written
+                      since ignore-flushes. For its system disk, use restore-system
   clock-ahead NODE TIME, clock-behind NODE TIME
                       shift its wall clock, as in 1y; 0s corrects it. The clock of
                       this machine is not changed

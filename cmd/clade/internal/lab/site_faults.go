@@ -5,6 +5,7 @@ package lab
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"strconv"
 	"strings"
 	"time"
@@ -52,6 +53,20 @@ var siteFaults = map[string]siteFault{
 	"restore":        {"clade lab fault restore NODE[,NODE]", 1, restore(lab.WholeMachine)},
 	"restore-system": {"clade lab fault restore-system NODE[,NODE]", 1, restore(lab.SystemDisk)},
 	"restore-disks":  {"clade lab fault restore-disks NODE[,NODE]", 1, restore(lab.DataDisks)},
+	"ignore-flushes": {"clade lab fault ignore-flushes NODE[,NODE]", 1, func(l *lab.Lab, args []string) error {
+		return l.IgnoreFlushes(strings.Split(args[0], ",")...)
+	}},
+	"lose-cache": {"clade lab fault lose-cache NODE[,NODE] PERCENT", 2, loseCache},
+}
+
+func loseCache(l *lab.Lab, args []string) error {
+	percent, err := strconv.Atoi(strings.TrimSuffix(args[1], "%"))
+	if err != nil || percent < 1 || percent > 100 {
+		return &lab.UsageError{Err: fmt.Errorf("percent %q: write a number from 1 to 100", args[1])}
+	}
+	rnd := rand.New(rand.NewPCG(rand.Uint64(), 0))
+	_, err = l.LoseCaches(float64(percent)/100, rnd, strings.Split(args[0], ",")...)
+	return err
 }
 
 func restore(part lab.ImagePart) func(*lab.Lab, []string) error {

@@ -34,6 +34,7 @@ type tortureOptions struct {
 	block      bool
 	nvme       bool
 	restores   bool
+	lostCaches bool
 	seed       uint64
 	svg, keep  string
 	hardware   lab.Spec
@@ -81,6 +82,7 @@ witness, and 2+1 on block devices; --minutes is the time for all of them togethe
 	f.BoolVar(&t.block, "block-devices", false, "disks are loop devices (with --layout)")
 	f.BoolVar(&t.nvme, "nvme", false, "NVMe/TCP hosts share the loaded volumes with the AoE initiators")
 	f.BoolVar(&t.restores, "restores", false, "also restore machines from images")
+	f.BoolVar(&t.lostCaches, "lost-caches", false, "also cut the power of disks that ignore flushes")
 	t.hardware.HardwareFlags(f)
 	f.Uint64Var(&t.seed, "seed", 0, "seed of the fault plan (default: random)")
 	f.StringVar(&t.svg, "svg", "", "write a picture of throughput and faults to this file")
@@ -134,7 +136,7 @@ func (o *labOptions) torture(ctx context.Context, cmd *cobra.Command, t *torture
 		s.NVMe = t.nvme
 		s.Name = fmt.Sprintf("torture-%d", os.Getpid())
 		cfg := torture.Config{Spec: s, Seed: t.seed + uint64(i), Duration: each, Tell: show.tell, CheckEvents: true,
-			Snapshots: true, Restores: t.restores}
+			Snapshots: true, Restores: t.restores, LostCaches: t.lostCaches}
 		if t.keep != "" {
 			cfg.KeepDir = fmt.Sprintf("%s/%d-%s", t.keep, i+1, torture.Shape(s))
 		}
@@ -202,6 +204,9 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	if r.NVMe {
 		fmt.Fprintf(w, "%d of the reads and writes used NVMe/TCP\n", c.OverNVMe)
 	}
+	if r.LostCaches {
+		fmt.Fprintf(w, "disks lost acknowledged writes in %d power cuts\n", c.CachesLost)
+	}
 	if len(r.Violations) == 0 {
 		fmt.Fprintf(w, "%d snapshots were taken, cloned, verified and deleted\n", c.Snapshots)
 		fmt.Fprintf(w, "at least %d blocks were moved to shrink or defragment volumes\n", c.Moved)
@@ -222,6 +227,9 @@ func printTorture(w io.Writer, r *torture.Result, hardwareArgs string) {
 	}
 	if r.Restores {
 		rerun += " --restores"
+	}
+	if r.LostCaches {
+		rerun += " --lost-caches"
 	}
 	if r.NVMe {
 		rerun += " --nvme"
