@@ -13,6 +13,9 @@ import (
 // This file models drives that acknowledge a flush while the data is still in their cache.
 // powercut.go decides which drives do so, and for how long.
 
+// cacheMaxNs is the longest time whose writes a disk may lose, according to the manual.
+const cacheMaxNs = 5 * second
+
 // driveCache records a data disk's writes from some moment on. A power cut may lose any of them.
 type driveCache struct {
 	device   *disktest.Device
@@ -134,6 +137,7 @@ func splitIntoPages(writes []cachedWrite) (pages []cachedWrite) {
 // orders its writes, so a system disk goes back as a whole.
 type systemCache struct {
 	host     *host
+	keepsNs  int64 // it loses no older writes
 	versions []directoryVersion
 	closed   bool
 }
@@ -155,7 +159,9 @@ func (c *systemCache) record() {
 // lose returns a host without power to the oldest version that is acceptable, if there is one.
 func (c *systemCache) lose(acceptable func(*raftlog.Memory) bool) {
 	h := c.host
-	i := slices.IndexFunc(c.versions, func(v directoryVersion) bool { return acceptable(v.log) })
+	i := slices.IndexFunc(c.versions, func(v directoryVersion) bool {
+		return h.w.sched.nowNs-v.atNs <= c.keepsNs && acceptable(v.log)
+	})
 	if i < 0 {
 		return
 	}

@@ -58,6 +58,7 @@ const (
 	rewoundClone
 	rewoundListing
 	lostMap
+	forgottenTakeover
 	exemptionKinds
 )
 
@@ -109,6 +110,7 @@ var exemptionNames = [exemptionKinds]string{
 	rewoundClone:         "clone is rewound to an origin that may be deleted",
 	rewoundListing:       "rewind may restore a snapshot that was never listed",
 	lostMap:              "more than m lost caches cost a part of a block map",
+	forgottenTakeover:    "system disks lose a takeover before its activation",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -244,6 +244,13 @@ var finalExemptions = map[exemption]exemptionCase{
 		}
 		return excused(4, 1, forever) || excused(5, 0, forever) || excused(5, 1, 0)
 	}),
+	forgottenTakeover: predicateCase(func(b *badState, legal bool) bool {
+		fenced, active := ownerKey{1, 7}, ownerKey{1, 8}
+		b.c.commits[active] = 0
+		withoutLoss := b.c.takeoverForgotten(fenced)
+		b.w.count.hit(entriesLost)
+		return withoutLoss || b.c.takeoverForgotten(choose(legal, fenced, active))
+	}),
 	lostMap: predicateCase(func(b *badState, legal bool) bool {
 		if legal {
 			return (&overwriter{w: b.w, mapped: true, mayLose: true}).mayLoseMap()

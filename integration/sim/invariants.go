@@ -137,7 +137,7 @@ func (c *invariants) oneServes() {
 func (c *invariants) owner(p *process) {
 	for _, o := range p.node.Owners(p.now()) {
 		k := ownerKey{o.Vol, o.Epoch}
-		if old, ok := c.owners[k]; ok && old != (ownerOf{p.number, o.Term}) {
+		if old, ok := c.owners[k]; ok && old != (ownerOf{p.number, o.Term}) && !c.takeoverForgotten(k) {
 			c.w.fail("volume %d epoch %d: process %d term %d and process %d term %d both own it", o.Vol, o.Epoch, old.proc, old.term, p.number, o.Term)
 		}
 		c.owners[k] = ownerOf{p.number, o.Term}
@@ -152,6 +152,13 @@ func (c *invariants) owner(p *process) {
 		c.committedTo(p.node.State().Volume(o.Vol), o.Epoch, o.Status.Commit)
 		c.waitSet(p, o)
 	}
+}
+
+// takeoverForgotten reports whether an epoch may have a second owner, because system disks have
+// lost the first one's Takeover. That owner must not have become active.
+func (c *invariants) takeoverForgotten(k ownerKey) bool {
+	_, wasActive := c.commits[k]
+	return c.w.history.exempt.when(forgottenTakeover, !wasActive && c.w.count.counts[entriesLost] > 0)
 }
 
 // waitSet checks I1: commits wait for every disk that is in-sync according to Raft, in this node's state and in the newest one.

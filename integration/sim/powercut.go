@@ -3,8 +3,11 @@ package sim
 import (
 	"cmp"
 	"fmt"
+	"math"
 	"slices"
 	"strings"
+
+	"go.etcd.io/raft/v3/raftpb"
 
 	"clade/cluster/core/report"
 	"clade/membership"
@@ -174,7 +177,7 @@ func (c *powerCut) awaitCalm() {
 
 // drawWindow returns for how long a drive ignores flushes.
 func (c *powerCut) drawWindow() int64 {
-	return c.rnd.between(1, pick(c.rnd, 50*ms, 500*ms, 500*ms, 2*second, 5*second))
+	return c.rnd.between(1, pick(c.rnd, 50*ms, 500*ms, 500*ms, 2*second, cacheMaxNs))
 }
 
 // chooseCaches lets some disks ignore flushes, each from its own time on.
@@ -186,14 +189,7 @@ func (c *powerCut) chooseCaches() {
 	}
 	c.windowNs = c.drawWindow()
 	if kinds&cutSystem != 0 {
-		c.windowNs = r.between(3*second, 5*second) // floors are rare
-		w.operator.paused = r.chance(0.8)
-		all := len(w.hosts)
-		for _, h := range c.shuffled(w.hosts)[:pick(r, 1, all/2+1, all-1, 1+r.IntN(all))] {
-			x := &systemCache{host: h}
-			c.system = append(c.system, x)
-			w.sched.after(pick(r, 0, 0, r.Int64N(c.windowNs)), x.record)
-		}
+		c.chooseSystemCaches()
 	}
 	if kinds&cutData == 0 {
 		return
@@ -205,6 +201,26 @@ func (c *powerCut) chooseCaches() {
 	c.fillCaches()
 	if kinds == cutData && len(hosts) == 1 && !c.rough && r.chance(0.25) {
 		c.off = hosts[0].machine()
+	}
+}
+
+// chooseSystemCaches mostly waits until there is some bookkeeping to lose. Floors are rare.
+func (c *powerCut) chooseSystemCaches() {
+	w, r, all := c.w, c.rnd, len(c.w.hosts)
+	for _, h := range c.shuffled(w.hosts)[:pick(r, 1, all/2+1, all-1, 1+r.IntN(all))] {
+		x := &systemCache{host: h, keepsNs: pick(r, cacheMaxNs, cacheMaxNs, r.Int64N(cacheMaxNs))}
+		c.system = append(c.system, x)
+		x.record()
+	}
+	if r.chance(0.2) {
+		return
+	}
+	w.operator.paused, c.windowNs = true, min(c.windowNs, c.drawWindow())
+	before := lastIndex(w.hosts[0].log)
+	for untilNs := w.sched.nowNs + 15*second; w.sched.nowNs < untilNs; w.sleep(20 * ms) {
+		if e := w.lastNeededEntry(); e != nil && max(e.index, before) < w.newestState().Applied {
+			return
+		}
 	}
 }
 
@@ -222,7 +238,7 @@ func (c *powerCut) takeImage() {
 	parts := pick(r, cutData, cutSystem, cutData|cutSystem, cutData|cutSystem) &^ c.w.inject.without
 	c.w.note("node %d: image taken", h.index+1)
 	if parts&cutSystem != 0 {
-		c.system = []*systemCache{{host: h}}
+		c.system = []*systemCache{{host: h, keepsNs: forever}}
 		c.system[0].record()
 	}
 	if parts&cutData != 0 {
@@ -334,20 +350,27 @@ func (e logEntry) isIn(log *raftlog.Memory) bool {
 	return e.index < first || (err == nil && term == e.term)
 }
 
-// lastNeededEntry returns the last entry that may be more than bookkeeping, or nil if the running
-// nodes cannot tell.
+// lastNeededEntry returns the last entry that is more than bookkeeping, or nil if the running nodes
+// cannot tell.
 func (w *world) lastNeededEntry() *logEntry {
 	if !w.allApplied() {
 		return nil
 	}
-	applied := w.newestState().Applied
-	p := w.findProcess(func(p *process) bool { return p.node.State().Applied == applied })
-	index := p.node.LastChange()
-	term, err := p.h.log.Term(index)
-	if err != nil {
-		return nil
+	index := w.newestState().Applied
+	log := w.findProcess(func(p *process) bool { return p.node.State().Applied == index }).h.log
+	for ; ; index-- {
+		entries, err := log.Entries(index, index+1, math.MaxUint64)
+		if err != nil {
+			return nil
+		}
+		e := entries[0]
+		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) == 0 { // a new leader's
+			continue
+		}
+		if _, body, err := membership.Decode(e.GetData()); err != nil || !membership.IsBookkeeping(body) {
+			return &logEntry{index, e.GetTerm()}
+		}
 	}
-	return &logEntry{index, term}
 }
 
 // loseSystemCaches takes the system disks back. They keep the needed entry, unless no majority can
