@@ -45,8 +45,8 @@ func (l *Lab) AwaitCopies(ctx context.Context) error {
 	return nil
 }
 
-// LastChange returns the index of the last Raft entry that is more than bookkeeping, once every node
-// has applied it. All nodes must run.
+// LastChange returns the index of the last Raft entry that is more than bookkeeping, once every
+// node has applied it. All nodes must run.
 func (l *Lab) LastChange(ctx context.Context) (index uint64, _ error) {
 	ctx, cancel := context.WithTimeout(ctx, commandMax)
 	defer cancel()

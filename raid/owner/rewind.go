@@ -45,9 +45,9 @@ func (f *fencing) decideRewind(v *raid.Volume, waitedNs, waitNs int64) (c *raid.
 	return &raid.VolumeCommand{Kind: raid.CmdActivate, Rewind: true, F: best.f, C0: best.c0, End: best.end}, ""
 }
 
-// historyFor returns the ends of epochs for a disk's Start. A rewind may keep an image from an epoch
-// that has been trimmed from the history. Without an end for that epoch, the disk could not tell
-// which of its records count, and would report itself damaged.
+// historyFor returns the ends of epochs for a disk's Start. A rewind may keep an image from an
+// epoch that has been trimmed from the history. Without an end for that epoch, the disk could not
+// tell which of its records count, and would report itself damaged.
 func (o *Owner) historyFor(d raid.DiskID) []raid.HistRange {
 	hist, c := o.v.Hist, o.fence.choice
 	if !c.rewinds || !c.f.Has(d) || len(hist) == 0 || hist[0].From == 1 {
