@@ -105,8 +105,10 @@ type Report struct {
 	Damaged    bool
 	Records    []RecordID
 	InSyncList *InSyncList // the newest that the disk was told; nil: none
-	BootStart  BootID      // boot id when Start was accepted
-	BootNow    BootID
+	BootStart  BootID      // BootNow when Start was accepted
+	BootNow    BootID      // changes whenever the disk is opened
+	PeerAcks   []PeerAck   // the newest of each other disk, in the epoch Start
+	BadBlocks  bool        // its Started will report some
 }
 
 // DiskReply is one message from (Disk, Vol) to the owner that asked.
@@ -129,7 +131,7 @@ type DiskReply struct {
 	Commit  Seq    // Ack, Started: durable commit point, for the owner's credit
 	Quota   uint64 // Started, Ack: bytes of records that the disk takes above its durable commit point; 0: no change
 	Extent  uint32
-	Regions []Seq    // Regions: per region of the shard, last change <= S
+	Regions []Seq    // Regions: per region of the shard, last change <= S; Started: see BadRuns
 	First   uint32   // Read: the first block; Report, Started, Ack: the disk's traits
 	Blocks  [][]byte // Read: one per block asked for; nil = BadBlock; immutable
 	R       Seq      // Read: seq of the last change applied in place in that region

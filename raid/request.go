@@ -56,6 +56,8 @@ type ReqPrepare struct {
 	Touch  Seq    // last seq <= Commit that was sent to this disk
 	Late   bool   // resent or delayed, so the ages in the record's request headers are too low (A.4.12)
 	Done   func() // optional; called when the disk has executed the request and no longer refers to it
+
+	PeerAcks []PeerAck // what other disks have acknowledged since the last commit point on this stream
 }
 
 // ReqCommit carries only the commit point. A nonzero ID is the number of a quota that the disk has
@@ -65,6 +67,8 @@ type ReqCommit struct {
 	Commit Seq
 	Touch  Seq    // as in ReqPrepare
 	Done   func() // as in ReqPrepare
+
+	PeerAcks []PeerAck // as in ReqPrepare
 }
 
 // ReqFill carries blocks of one region as of S, for a repair or a resync. A ReqFill without blocks

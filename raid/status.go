@@ -21,6 +21,7 @@ const (
 	EventScrubbed                             // a requested pass has ended: Text says what was found
 	EventBehind                               // too many disks lack writes known to be committed: Disks, Text
 	EventFenced                               // a disk is fenced for the later epoch Fence: take over above it (B: L7)
+	EventLostWrites                           // a disk has lost acknowledged writes: Disk, Text
 )
 
 // OwnerEvent is an event for the operator.

@@ -43,6 +43,8 @@ type checkpoint struct {
 	slice   int
 	stepped bool // each slice of pages gets a sync of its own
 	next    *super
+
+	peerAcks []byte // encoded
 }
 
 // checkpoints makes what is in place durable, then the state of the volumes, and then frees the
@@ -90,6 +92,7 @@ func (c *checkpoints) cut(tail position) {
 	lsn := c.jrn.head.lsn - 1
 	c.cp = &checkpoint{lsn: lsn, tail: tail, held: c.vols.heldState(), blank: slices.Clone(c.pages.blank),
 		image: encodeImage(&imageState{version: c.super.version, lsn: lsn, vols: c.vols.all, buf: c.imageBuf})}
+	c.cp.peerAcks = c.vols.encodePeerAcks()
 	c.imageBuf = nil
 	c.asked = false
 	c.vols.checkpointBegins()
@@ -200,6 +203,9 @@ func (c *checkpoints) end(nowNs int64) {
 	}
 	c.long.end(cp.next.image)
 	c.vols.budget.checkpointEnded()
+	if cp.next.image != c.super.image { // otherwise it replaces a corrupt checkpoint
+		c.jrn.olderCheckpoint = c.super.seq
+	}
 	*c.super = *cp.next
 	c.jrn.trim(cp.tail)
 	c.lsn, c.madeNs = cp.lsn, nowNs
@@ -295,13 +301,21 @@ func (c *checkpoints) writeImage(nowNs int64) error {
 	}
 	next.imageLen, next.imageCRC, next.tail = uint32(len(img)), raid.ChecksumOf(img), c.cp.tail
 	next.incarnation = c.jrn.incarnation
-	behind := encodeHeld(c.cp.held, &next, c.spaceAfterImage(next.image, len(img)))
+	space := c.spaceAfterImage(next.image, len(img))
+	behind := encodeHeld(c.cp.held, &next, space)
 	img = append(img, behind...)
+	mirrored := len(img)
+	appendix := c.appendix(len(img), space-len(behind))
+	next.appendix = appendixRef{}
+	if appendix != nil {
+		next.appendix = appendixRef{uint32(len(img)), uint32(len(appendix)), raid.ChecksumOf(appendix)}
+		img = append(img, appendix...)
+	}
 	if err := device.WriteFull(c.dev, wholePages(img), next.imageAt(next.image)); err != nil {
 		return fmt.Errorf("checkpoint: %w", err)
 	}
 	c.imageBuf = img
-	if err := next.writeMirror(c.dev, img); err != nil {
+	if err := next.writeMirror(c.dev, img[:mirrored]); err != nil {
 		return err
 	}
 	if err := device.WriteFull(c.dev, next.encode(), int64(next.seq%2)*pageBytes); err != nil {

@@ -26,6 +26,9 @@ type checksums struct {
 	// format 2.
 	blank chunkSet
 	zeros page // stands for the page of such a region
+
+	recent    recentPages
+	badBlocks map[pageID]*blockBits // that Open has found, and that were not written since
 }
 
 // cached is like page, but returns nil if the device would have to be read.
@@ -71,6 +74,7 @@ func (c *checksums) changing(chunk uint64, id pageID) *page {
 	switch {
 	case p == &c.zeros:
 		p = &page{id: id, chunk: chunk, version: c.super.seq << versionShift, remade: true}
+		p.fromScratch = true
 		c.blank.remove(chunk)
 		c.put(p)
 	case p.unread:
@@ -87,7 +91,10 @@ func (c *checksums) note(puts []put) {
 	for i := range puts {
 		q := &puts[i]
 		c.unsynced += len(q.data)
-		c.setSum(q.chunk, q.id, q.block, q.sum, q.rseq)
+		c.setSum(q.chunk, q.id, q.block, q.sum, q.data, q.rseq)
+		if len(c.badBlocks) > 0 && q.sum == raid.ChecksumOf(q.data) {
+			c.clearBad(q.id, q.block)
+		}
 	}
 }
 
@@ -103,12 +110,13 @@ func (c *checksums) noteDead(puts []put) {
 	}
 }
 
-func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, rseq raid.Seq) {
+func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, data []byte, rseq raid.Seq) {
 	p := c.changing(chunk, id)
 	if p.bad {
 		c.distrust(p)
 	}
-	p.set(block, sum)
+	p.store(block, sum, data)
+	p.changedNs = c.nowNs
 	p.rseq = max(p.rseq, rseq)
 	c.touch(p)
 }
@@ -117,14 +125,15 @@ func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, rseq raid
 // with the complement of their checksum: they may be all that is left.
 func (c *checksums) lose(chunk uint64, block uint32, id pageID, rseq raid.Seq) {
 	b, _ := c.super.readBlocks(c.dev, chunk, block, 1)
-	c.setSum(chunk, id, block, ^raid.ChecksumOf(b), rseq)
+	c.setSum(chunk, id, block, ^raid.ChecksumOf(b), b, rseq)
+	c.clearBad(id, block)
 }
 
 // distrust makes a page for a region whose page is lost. Each block gets a checksum that does not
 // fit its data, so that all are bad until they are written (S6). The version is far above that of a
 // copy that cannot be read now, should that come back.
 func (c *checksums) distrust(p *page) {
-	p.bad, p.remade = false, true
+	p.bad, p.remade, p.fromScratch = false, true, true
 	p.version += 1 << (versionShift - 1)
 	if v := c.vols.find(p.id.vol); v != nil && !p.dated {
 		// The time of its last change is lost as well: it may be the newest (B: C16).
@@ -132,7 +141,10 @@ func (c *checksums) distrust(p *page) {
 	}
 	for at := range uint32(raid.BlocksPerRegion) {
 		b, _ := c.super.readBlocks(c.dev, p.chunk, at, 1)
-		p.set(at, ^raid.ChecksumOf(b))
+		p.store(at, ^raid.ChecksumOf(b), b)
+		if c.replaying {
+			c.markBad(p.id, at)
+		}
 	}
 	for i := range p.lost {
 		p.lost[i] = 0xFF
@@ -169,6 +181,9 @@ func (c *checksums) write(n int) error {
 	b := c.room[:]
 	c.written++
 	for _, p := range c.writing[:min(n, len(c.writing))] {
+		if c.blank != nil { // format 2 also writes pages outside of checkpoints
+			c.recent.add(p, c.nowNs)
+		}
 		for copies := 0; copies == 0 || (p.remade && copies < 2); copies++ {
 			c.cachedWrites++
 			p.version++

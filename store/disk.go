@@ -1,6 +1,7 @@
 package store
 
 import (
+	"encoding/binary"
 	"fmt"
 
 	"clade/raid"
@@ -84,9 +85,20 @@ type Stats struct {
 
 // Tick notes the time. Call it before BeginSync, EndSync and EndReads, which measure the device.
 func (d *Disk) Tick(nowNs int64) {
+	if d.clockNs == 0 {
+		d.pages.recent.started(nowNs)
+	}
 	d.vols.load.ReadWaitNs += uint64(max(nowNs-d.clockNs, 0)) * uint64(d.reads.under+d.reads.queue.len())
 	d.clockNs = max(d.clockNs, nowNs)
 	d.pages.nowNs = d.clockNs
+}
+
+// lifeID differs after each opening of the disk. The kernel's boot id alone would miss a drive or an
+// enclosure that has lost power by itself.
+func (d *Disk) lifeID() raid.BootID {
+	id := d.cfg.BootID
+	binary.LittleEndian.PutUint64(id[8:], binary.LittleEndian.Uint64(id[8:])+d.jrn.incarnation)
+	return id
 }
 
 // Identity returns which disk this is.

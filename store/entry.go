@@ -20,6 +20,8 @@ const (
 	entryRemove                      // shards deleted; none named: the whole volume
 	entryQuota                       // extra := seq, in bytes
 	entryLong                        // a volume's record, of which blocks lie beside the journal (format 4)
+
+	entryPeerAcks entryKind = 255 // only in memory: see peerAcksBit
 )
 
 // entry is one change of a volume's durable state.
@@ -42,6 +44,7 @@ type entry struct {
 	rec     *raid.Record
 	long    []longRun    // what of rec lies beside the journal
 	blocks  []raid.Block // Fill
+	acks    []raid.PeerAck
 }
 
 // buf appends little-endian fields.
@@ -166,6 +169,10 @@ func (r *view) record(sums *[]uint32) *raid.Record {
 
 func (w *buf) entry(e *entry) {
 	kind := e.kind
+	if kind == entryPeerAcks {
+		w.peerAcksEntry(e)
+		return
+	}
 	if len(e.long) > 0 {
 		kind = entryLong
 	}

@@ -35,7 +35,7 @@ func (g *group) add(e entry) {
 	g.entries = append(g.entries, e)
 	g.fills = g.fills || e.kind == entryFill
 	g.blocks += len(e.data())
-	g.meta += 128 + 24*len(e.hist) + shardsBytes(e.shards) + 20*len(e.data())
+	g.meta += 128 + 24*len(e.hist) + shardsBytes(e.shards) + 20*len(e.data()) + peerAckBytes*len(e.acks)
 	if e.rec != nil {
 		g.meta += 4*len(e.rec.Parts) + 41*len(e.rec.Reqs)
 	}
@@ -67,6 +67,12 @@ type journal struct {
 	patient     bool // what cannot be read now is not given up
 	progress    Progress
 	memory      Reserve
+
+	// Recovery from a checkpoint before the older of the two would miss what bypassed the journal.
+	olderCheckpoint uint64 // its seq, which each group records
+	lostCheckpoints bool   // a group that was read needs a later checkpoint than the disk has
+
+	mismatched map[*raid.Block]bool // the first blocks of long writes that do not match their hashes
 
 	// Group commit: what is logged while a group is being written becomes the next one.
 	building *group
@@ -261,6 +267,7 @@ func (j *journal) formMeta(g *group) (bytes []byte, off int64) {
 	le.PutUint32(w.b[40:], j.head.chain)
 	le.PutUint32(w.b[44:], uint32(meta))
 	le.PutUint32(w.b[48:], uint32(g.blocks))
+	le.PutUint32(w.b[52:], uint32(j.olderCheckpoint))
 	le.PutUint64(w.b[56:], g.hash())
 	crc := raid.ChecksumOf(w.b[8:metaPadded])
 	le.PutUint32(w.b[4:], crc)
@@ -291,6 +298,7 @@ type header struct {
 	chain, crc  uint32
 	meta        int
 	blocks      int
+	checkpoint  uint32 // see journal.olderCheckpoint
 	hash        uint64 // of the blocks; 0: written by an older release, without hashes
 	body        []byte // the meta part
 }
@@ -313,7 +321,8 @@ func (j *journal) parseHeader(b []byte, off int64) (h header, ok bool, err error
 		return h, false, nil
 	}
 	h = header{lsn: le.Uint64(b[32:]), incarnation: le.Uint64(b[24:]), chain: le.Uint32(b[40:]), crc: le.Uint32(b[4:]),
-		meta: int(le.Uint32(b[44:])), blocks: int(le.Uint32(b[48:])), hash: le.Uint64(b[56:])}
+		meta: int(le.Uint32(b[44:])), blocks: int(le.Uint32(b[48:])), checkpoint: le.Uint32(b[52:]),
+		hash: le.Uint64(b[56:])}
 	padded := (h.meta + pageBytes - 1) / pageBytes * pageBytes
 	if h.meta < groupHeaderBytes || h.meta > metaBytesMax || off+int64(padded)+int64(h.blocks)*pageBytes > j.size {
 		return h, false, nil
@@ -349,6 +358,7 @@ func (j *journal) read(p position) (entries []entry, at, next position, ok bool,
 		if unread != nil || !whole || h.lsn != p.lsn || h.chain != p.chain || !j.mine(h) {
 			continue
 		}
+		j.lostCheckpoints = j.lostCheckpoints || (j.super != nil && uint64(h.checkpoint) > j.super.seq)
 		padded := int64(h.meta+pageBytes-1) / pageBytes * pageBytes
 		next = position{(off + padded + int64(h.blocks)*pageBytes) % j.size, p.lsn + 1, h.crc}
 		if entries, ok, err = j.parse(&h, off+padded); ok && err == nil && p.lsn >= j.current { // of older groups only some records are wanted: revive

@@ -399,6 +399,7 @@ func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 				b, bad = j.super.readBlocks(j.dev, l.chunk, at, len(blocks))
 			} else if xxh3.Hash(b) != l.hash {
 				torn = true
+				j.noteMismatch(blocks)
 			}
 			for k := range blocks {
 				x := &blocks[k]

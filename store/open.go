@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 
 	"clade/raid"
 	"clade/store/device"
@@ -31,6 +32,9 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	// After a failed sync the kernel's cache may hold data that never reached the device. The journal is written past the cache, so drop it.
 	device.Uncache(dev, 0, dev.Size())
 	d, img, err := load(dev, cfg)
+	if errors.Is(err, errNoCheckpoint) && errors.Is(err, ErrSuperblock) && restoreCheckpoint(dev) == nil {
+		d, img, err = load(dev, cfg)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("store: %w", err)
 	}
@@ -39,11 +43,15 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	}
 	device.CacheWrites(dev, d.super.pagesOffset(), 2*pageBytes*int64(d.super.regions))
 	d.pages.replaying = true
+	d.pages.verifyRecent()
 	damaged, err := d.replay(img)
 	if err != nil {
 		return nil, fmt.Errorf("store: disk %d: replay: %w", d.super.Disk, err)
 	}
+	damaged = damaged || d.jrn.lostCheckpoints || img.lacksAppendix
 	for _, v := range d.vols.all {
+		d.jrn.dropMismatched(v)
+		d.pages.noteLostLongWrites(v)
 		if damaged {
 			v.damaged, v.held = true, held{}
 		}
@@ -52,6 +60,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 			r.durable = true
 		}
 	}
+	d.jrn.mismatched = nil
 	d.jrn.incarnation++
 	d.applier.wrote = cfg.Progress.writing(d.applier.applicable() / raid.BlockBytes)
 	for {
@@ -65,6 +74,9 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	}
 	if d.pages.skippedPage && cfg.Patient { // nothing has been written yet
 		return nil, fmt.Errorf("store: disk %d: checksums: %w", d.super.Disk, ErrUnread)
+	}
+	for _, v := range d.vols.all {
+		d.pages.settleBad(v)
 	}
 	d.pages.replaying = false
 	d.applier.wrote = nil
@@ -120,7 +132,8 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		return nil, nil, err
 	}
 	unread := ErrSuperblock
-	for _, s := range supers {
+	// A checkpoint without its appendix is torn, and serves only if there is no other.
+	for i, s := range slices.Concat(supers, supers) {
 		if int64(s.deviceBytes) > dev.Size() {
 			return nil, nil, fmt.Errorf("the device has shrunk from %d to %d bytes: %w", s.deviceBytes, dev.Size(), ErrTooSmall)
 		}
@@ -139,6 +152,14 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		if err != nil || img.version != s.version {
 			continue
 		}
+		appendix, intact, err := s.readAppendix(dev)
+		if err != nil && cfg.Patient {
+			return nil, nil, fmt.Errorf("checkpoint: %w: %w", ErrUnread, err)
+		}
+		if !intact && i < len(supers) {
+			continue
+		}
+		img.lacksAppendix = !intact
 		d := &Disk{dev: dev, cfg: cfg, super: s}
 		d.vols.adopt(img.vols)
 		d.pages = checksums{dev: dev, super: s, vols: &d.vols}
@@ -164,10 +185,11 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.jrn.progress = cfg.Progress
 		d.jrn.memory = cfg.Reserve
 		d.streamless = d.vols.keepHeld(readHeld(dev, s))
+		d.adoptAppendix(appendix)
 		d.saved.findBackups()
 		return d, img, nil
 	}
-	return nil, nil, fmt.Errorf("no checkpoint is intact: %w", unread)
+	return nil, nil, fmt.Errorf("%w: %w", errNoCheckpoint, unread)
 }
 
 // replay reads the journal from the tail. Up to the image's lsn only the records that the image lists count; after it every entry is executed again.
@@ -255,7 +277,7 @@ func (d *Disk) redo(e *entry, lsn uint64) error {
 	if e.kind == entryShards {
 		return d.redoShards(e)
 	}
-	if d.vols.redoInSyncList(e) {
+	if d.vols.redoInSyncList(e) || d.vols.redoPeerAcks(e) {
 		return nil
 	}
 	v := d.vols.find(e.vol)
@@ -326,6 +348,8 @@ type imageState struct {
 	vols  []*volume
 	alive map[aliveID]aliveRecord // a busy disk has tens of thousands
 	buf   []byte                  // for its encoding, may be nil
+
+	lacksAppendix bool // so the writes before the checkpoint cannot be verified
 }
 
 const imageHeaderBytes = 16

@@ -37,6 +37,11 @@ type page struct {
 	remade     bool   // both copies are to be written, as neither was good
 	writtenAt  uint64 // pageCache.written when it was last written
 	prev, next *page
+
+	// What the next version changes, for the list of recent pages.
+	changed     []blockPrint
+	changedNs   int64
+	fromScratch bool
 }
 
 func (p *page) has(block uint32) bool { return p.written[block/8]&(1<<(block%8)) != 0 }

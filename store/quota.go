@@ -92,7 +92,8 @@ func metaBytes(r raid.DiskRequest) int64 {
 	const least = 256
 	switch r := r.(type) {
 	case *raid.ReqPrepare:
-		return int64(least + 20*len(r.Rec.Blocks) + 4*len(r.Rec.Parts) + 41*len(r.Rec.Reqs))
+		return int64(least + 20*len(r.Rec.Blocks) + 4*len(r.Rec.Parts) + 41*len(r.Rec.Reqs) +
+			peerAckBytes*len(r.PeerAcks))
 	case *raid.ReqFill:
 		return int64(least + 20*len(r.Blocks))
 	case *raid.ReqFence:

@@ -87,7 +87,7 @@ func (r *Remains) Plan(dev device.Device, known Identity) (*Repair, error) {
 		}
 	}
 	if best == nil {
-		return nil, fmt.Errorf("no checkpoint is intact: %w", ErrSuperblock)
+		return nil, fmt.Errorf("%w: %w", errNoCheckpoint, ErrSuperblock)
 	}
 	best.Identity = best.super.Identity
 	best.Copies, _ = ReadCopies(&patched{dev, best.writes()}) // older releases write no backups
@@ -108,7 +108,9 @@ func better(a, b *Repair) *Repair {
 
 // try reads the disk as if its head were restored from a mirror; nil: its checkpoint is not valid.
 func try(dev device.Device, s mirror) *Repair {
-	x := &Repair{super: s.super}
+	restored := *s.super
+	restored.appendix = appendixRef{} // it may have been overwritten too
+	x := &Repair{super: &restored}
 	place := make([]byte, s.super.imageLen)
 	if device.ReadFull(dev, place, s.super.imageAt(s.super.image)) != nil ||
 		raid.ChecksumOf(place) != s.super.imageCRC {

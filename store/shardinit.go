@@ -44,6 +44,7 @@ func regionsOf(shards []shard) (n uint64) {
 
 // freshPages writes fresh pages for shards, or notes that they are blank. That is durable with the next checkpoint; until then the journal can do it again.
 func (c *checksums) freshPages(v *volume, shards []shard) error {
+	c.forgetBad(v.id, shards)
 	if c.blank != nil {
 		c.forgetShards(shards)
 		for i := range shards {

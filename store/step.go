@@ -152,6 +152,7 @@ func (d *Disk) request(out []raid.DiskReply, q raid.DiskRequest) []raid.DiskRepl
 	case *raid.ReqPrepare:
 		return d.doPrepare(out, v, r)
 	case *raid.ReqCommit:
+		d.jrn.logPeerAcks(v, r.PeerAcks)
 		v.learn(r.Commit, r.Touch)
 		d.jrn.logCommit(v)
 		d.jrn.confirmed(v, r.ID)
@@ -186,7 +187,8 @@ func (d *Disk) doFence(out []raid.DiskReply, v *volume, r *raid.ReqFence) []raid
 	d.jrn.hold(&out, func() []raid.DiskReply {
 		rep := d.reply(r, raid.RepReport)
 		rep.First = d.vols.traits()
-		rep.Report = v.report(d.cfg.BootID)
+		rep.Report = v.report(d.lifeID())
+		rep.Report.BadBlocks = len(d.pages.badRuns(v)) > 0
 		rep.Report.Damaged = rep.Report.Damaged || without
 		return []raid.DiskReply{rep}
 	})
@@ -225,7 +227,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 				damaged = true
 			}
 		}
-		e := entry{kind: entryStart, vol: v.id, epoch: r.Epoch, seq: r.End, damaged: damaged, forced: r.Forced, boot: d.cfg.BootID, hist: r.Hist}
+		e := entry{kind: entryStart, vol: v.id, epoch: r.Epoch, seq: r.End, damaged: damaged, forced: r.Forced, boot: d.lifeID(), hist: r.Hist}
 		v.redoStart(&e)
 		d.jrn.log(e)
 		d.jrn.grant(v, true)
@@ -254,6 +256,9 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 		rep := d.reply(r, raid.RepStarted)
 		rep.EndSeq, rep.Damaged, rep.Commit, rep.Quota = v.durableEnd(), v.damaged, v.durable, quota
 		rep.First = d.vols.traits()
+		for _, run := range d.pages.badRuns(v) {
+			rep.AddBadRun(run)
+		}
 		v.acked, v.told = rep.EndSeq, rep.Commit
 		return []raid.DiskReply{rep}
 	})
@@ -296,6 +301,7 @@ func (d *Disk) doPrepare(out []raid.DiskReply, v *volume, r *raid.ReqPrepare) []
 		rep.EndSeq = v.endseq()
 		return append(out, rep)
 	}
+	d.jrn.logPeerAcks(v, r.PeerAcks)
 	v.learn(r.Commit, r.Touch)
 	d.jrn.logCommit(v)
 	return out

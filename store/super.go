@@ -42,6 +42,7 @@ type super struct {
 	imageLen     uint32
 	imageCRC     uint32
 	tail         position
+	appendix     appendixRef
 }
 
 // position is a place in the journal: where the group lsn begins, and the checksum of the group before it.
@@ -69,6 +70,9 @@ func (s *super) encode() []byte {
 	b = le.AppendUint64(b, uint64(s.tail.off))
 	b = le.AppendUint64(b, s.tail.lsn)
 	b = le.AppendUint32(b, s.tail.chain)
+	for _, v := range []uint32{s.appendix.off, s.appendix.length, s.appendix.crc} {
+		b = le.AppendUint32(b, v)
+	}
 	b = b[:pageBytes]
 	le.PutUint32(b[8:], raid.ChecksumOf(b[12:]))
 	return b
@@ -94,6 +98,7 @@ func decodeSuper(b []byte) (*super, error) {
 	s.journalBytes, s.regions, s.incarnation = le.Uint64(b[84:]), le.Uint64(b[92:]), le.Uint64(b[100:])
 	s.image, s.imageLen, s.imageCRC = le.Uint32(b[108:]), le.Uint32(b[112:]), le.Uint32(b[116:])
 	s.tail = position{off: int64(le.Uint64(b[120:])), lsn: le.Uint64(b[128:]), chain: le.Uint32(b[136:])}
+	s.appendix = appendixRef{off: le.Uint32(b[140:]), length: le.Uint32(b[144:]), crc: le.Uint32(b[148:])}
 	return s, s.plausible()
 }
 
@@ -104,6 +109,7 @@ func (s *super) plausible() error {
 	case s.deviceBytes > most || s.imageBytes > most || s.journalBytes > most || s.regions > most>>20,
 		s.imageBytes%pageBytes != 0 || s.journalBytes%pageBytes != 0 || s.journalBytes < 1<<20,
 		s.image > 1 || uint64(s.imageLen) > s.imageBytes,
+		uint64(s.appendix.off)+uint64(s.appendix.length) > s.imageBytes,
 		s.tail.off < 0 || s.tail.off%pageBytes != 0 || uint64(s.tail.off) > s.journalBytes,
 		s.dataOffset(s.regions) > int64(s.deviceBytes):
 		return fmt.Errorf("superblock geometry: %w", ErrSuperblock)

@@ -73,7 +73,7 @@ func (d *Disk) scanJournal(img *imageState) (newest uint64, whole bool) {
 		}
 	})
 	later, _ := d.jrn.laterThan(end.lsn)
-	return end.lsn - 1, err == nil && !later && end.lsn > img.lsn && len(img.alive) == 0
+	return end.lsn - 1, err == nil && !later && !d.jrn.lostCheckpoints && end.lsn > img.lsn && len(img.alive) == 0
 }
 
 // scanEntry updates the volumes' state from one entry of the journal, and ignores its blocks.

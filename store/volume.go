@@ -40,7 +40,8 @@ type volume struct {
 	coverage   coverage
 	held       held
 	inSyncList *raid.InSyncList // immutable; nil: none yet
-	filledTo   raid.Seq         // seq of the newest Fill
+	peerAcks   peerAcks
+	filledTo   raid.Seq // seq of the newest Fill
 	long       longWrites
 
 	log       []*record // not applied, ascending seq
@@ -206,6 +207,7 @@ func (v *volume) redoStart(e *entry) {
 		v.log = keep
 		upto = max(upto, v.endseq()) // all remaining records are committed
 		v.start, v.fence, v.bootStart = e.epoch, max(v.fence, e.epoch), e.boot
+		v.peerAcks = peerAcks{} // the takeover has judged the disks by them
 		v.raiseCommit(e.seq)
 	}
 	v.held.streamEnds(v, upto)
@@ -255,7 +257,7 @@ func (v *volume) redoWipe() {
 func (v *volume) report(now raid.BootID) *raid.Report {
 	out := &raid.Report{InSyncList: v.inSyncList, Start: v.start, Commit: v.durable, Applied: v.applied,
 		EndSeq: v.endseq(), Base: v.base, Damaged: v.damaged || v.held.emptied(),
-		BootStart: v.bootStart, BootNow: now}
+		BootStart: v.bootStart, BootNow: now, PeerAcks: slices.Clone(v.peerAcks.list)}
 	for _, r := range v.log {
 		if r.Seq <= v.applied {
 			continue

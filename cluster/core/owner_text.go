@@ -33,6 +33,9 @@ func ownerEventText(e raid.OwnerEvent) string {
 		return "scrubbed: " + e.Text
 	case raid.EventReleased:
 		return "released"
+	case raid.EventLostWrites:
+		return fmt.Sprintf("disk %d has lost acknowledged writes, as in a power cut if it ignores flushes: %s",
+			e.Disk, e.Text)
 	case raid.EventFenced:
 		return fmt.Sprintf("disk %d is fenced for epoch %d", e.Disk, e.Fence)
 	}

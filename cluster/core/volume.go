@@ -345,7 +345,7 @@ func (n *Node) ownerEvent(v *volume, e raid.OwnerEvent) {
 	bad := false
 	switch e.Kind {
 	case raid.EventDropped, raid.EventSuspended, raid.EventUnreadable, raid.EventRepaired, raid.EventOdd,
-		raid.EventBehind:
+		raid.EventBehind, raid.EventLostWrites:
 		bad = true
 	}
 	n.ready.event(Event{Kind: EventVolume, Owner: e.Kind, Volume: v.ID, Slot: v.Conf.Slot, Epoch: v.Epoch, Disk: e.Disk,

@@ -173,7 +173,7 @@ func classifyVolumeEvent(c *core.Event, e *api.Event) bool {
 	switch c.Owner {
 	case raid.EventSuspended, raid.EventUnreadable, raid.EventBehind:
 		e.Severity, e.Outcome = api.SeverityError, api.OutcomeFailed
-	case raid.EventResumed, raid.EventScrubbed, raid.EventRepaired, raid.EventOdd:
+	case raid.EventResumed, raid.EventScrubbed, raid.EventRepaired, raid.EventOdd, raid.EventLostWrites:
 	case 0:
 		switch {
 		case c.Deletes && c.Bad: // announced in advance, so that no crash can hide it

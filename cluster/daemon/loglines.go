@@ -41,6 +41,7 @@ var volumeMessages = map[raid.OwnerEventKind]string{
 	raid.EventOdd:        "parity mismatch corrected",
 	raid.EventScrubbed:   "scrub finished",
 	raid.EventBehind:     "disks lack committed writes",
+	raid.EventLostWrites: "disk lost acknowledged writes",
 	raid.EventFenced:     "disk fenced by a later epoch",
 }
 

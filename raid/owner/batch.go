@@ -131,7 +131,7 @@ func (f *forming) prepare(blocks int) *prepare {
 // givePrepare takes back a prepare that is no longer used.
 func (f *forming) givePrepare(p *prepare) {
 	clear(p.rec.Blocks)
-	*p = prepare{rec: raid.Record{Blocks: p.rec.Blocks[:0]}}
+	*p = prepare{rec: raid.Record{Blocks: p.rec.Blocks[:0]}, req: raid.ReqPrepare{PeerAcks: p.req.PeerAcks[:0]}}
 	if n := f.room + cap(p.rec.Blocks); n <= freeBlocksMax {
 		f.prepares, f.room = append(f.prepares, p), n
 	}

@@ -270,7 +270,7 @@ func (o *Owner) membersChanged(old *raid.Volume) {
 			o.leave(x, x.away.dropText)
 		case x.inJ && m.InSync:
 			x.inJ, x.away.missed, x.away.inSyncNs = false, nil, o.now
-			x.outdated = rowSet{}
+			x.outdated, x.lost.reported = rowSet{}, false
 			o.scrub.outage = scrubOutage{}
 			j := o.joins.of(x)
 			if j != nil {

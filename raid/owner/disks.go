@@ -19,6 +19,7 @@ type disk struct {
 	list   listDelivery
 	away   absence
 	drive  drive
+	lost   lostWrites
 
 	resyncShards []raid.ShardRef // those of its shards that a resync fills
 
@@ -292,6 +293,7 @@ func (o *Owner) startedReply(x *disk, r *raid.DiskReply) {
 		return
 	}
 	x.answered(r, o.next)
+	o.noteLostWrites(x, r)
 	x.list.stored()
 	o.sendInSyncList() // the in-sync list may have changed since its Start, and must be sent before anything else
 	o.queue.dirty = true
@@ -302,7 +304,7 @@ func (o *Owner) startedReply(x *disk, r *raid.DiskReply) {
 	}
 	again, fits := x.resume(r.EndSeq, o.now, &o.forming)
 	for i := range again {
-		o.send(x, x.chain.record(&again[i].rec, &raid.ReqPrepare{}, o.commit, true))
+		o.sendRecord(x, &again[i].rec, &raid.ReqPrepare{}, true)
 	}
 	if !fits {
 		o.dropDisk(x, dropGap, fmt.Sprintf("its journal ends at batch %d, which does not match what was sent",
@@ -314,8 +316,23 @@ func (o *Owner) startedReply(x *disk, r *raid.DiskReply) {
 func (o *Owner) prepare(x *disk, p *prepare) {
 	x.extend(p, o.now)
 	if x.link.started {
-		o.send(x, x.chain.record(&p.rec, &p.req, o.commit, false))
+		o.sendRecord(x, &p.rec, &p.req, false)
 	}
+}
+
+// sendRecord sends a record in the memory of req.
+func (o *Owner) sendRecord(x *disk, rec *raid.Record, req *raid.ReqPrepare, late bool) {
+	acks := o.disks.peerAcks(req.PeerAcks[:0], x)
+	x.chain.record(rec, req, o.commit, late).PeerAcks = acks
+	o.send(x, req)
+}
+
+// sendCommit sends the commit point alone.
+func (o *Owner) sendCommit(x *disk) {
+	acks := o.disks.peerAcks(nil, x)
+	req := x.chain.committed(o.commit)
+	req.PeerAcks = acks
+	o.send(x, req)
 }
 
 func (o *Owner) nackReply(x *disk, r *raid.DiskReply) {
@@ -342,7 +359,7 @@ func (o *Owner) tellCommit() {
 	for _, x := range o.disks {
 		if x.chain.commitSent < o.commit && x.takesPart() &&
 			(o.now-o.commitMoved >= o.cfg.CommitIdleNs || x.credit.low()) {
-			o.send(x, x.chain.committed(o.commit))
+			o.sendCommit(x)
 		}
 	}
 }

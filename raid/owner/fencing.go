@@ -2,6 +2,8 @@ package owner
 
 import (
 	"cmp"
+	"errors"
+	"fmt"
 	"slices"
 	"sort"
 
@@ -53,6 +55,8 @@ type choice struct {
 	short    bool         // too many disks are permanently lost
 	begun    []raid.Epoch // if unsure: see begun
 	mayBeOld bool         // the previous epoch was short too, so disks of f may have kept old data
+
+	lostWrites raid.DiskSet // the liars whose loss the reports prove
 }
 
 // restart forgets the reports: a disk was replaced, and its report describes the lost disk. Answers
@@ -169,20 +173,21 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	if contradicted(v, f.reports) {
 		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: newestList(f.reports).PlacesAfter(v.LastActive)}, ""
 	}
-	var best *choice
-	best, f.why = reconcile(v, f.reports)
-	if best == nil {
-		f.behind = behind(v, f.reports)
-		if f.why == lostCommits {
+	best, err := reconcile(v, f.reports)
+	if err != nil {
+		f.why, f.behind = err.Error(), behind(v, f.reports)
+		lostCommits := errors.Is(err, errLostCommits)
+		if lostCommits {
 			f.behind = heard
 		}
-		if f.awaitsCurrentDisks(v, dead) {
+		if f.awaitsCurrentDisks(v, lostCommits, dead) {
 			f.startNs, f.recheckNs = nowNs, nowNs+second
 		} else if waited >= releaseAfterNs {
 			releaseWhy = f.why
 		}
 		return nil, releaseWhy
 	}
+	f.why = ""
 	if !v.CutoverDisks().SubsetOf(best.f) {
 		return nil, "the destination disk of a migration has lost data"
 	}
@@ -192,8 +197,8 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 
 // awaitsCurrentDisks reports whether disks went back in time, and no other node could reach more of
 // the in-sync disks. The owner then keeps the volume, so that no backoff delays its return.
-func (f *fencing) awaitsCurrentDisks(v *raid.Volume, dead func(raid.DiskID) bool) bool {
-	wentBack := f.why == lostCommits || slices.ContainsFunc(f.reports, func(r diskReport) bool { return r.restored })
+func (f *fencing) awaitsCurrentDisks(v *raid.Volume, lostCommits bool, dead func(raid.DiskID) bool) bool {
+	wentBack := lostCommits || slices.ContainsFunc(f.reports, func(r diskReport) bool { return r.restored })
 	unheard := func(d raid.DiskID) bool { return f.of(d) == nil && !dead(d) }
 	return wentBack && !v.Swapped && !slices.ContainsFunc(v.InSync(), unheard)
 }
@@ -230,20 +235,21 @@ func chainEnd(v *raid.Volume, rep *raid.Report, end raid.Seq) raid.Seq {
 // TooFewIntact begins the reason why a volume is not served although enough disks have answered.
 const TooFewIntact = "too few of its disks have intact, current data"
 
-const lostCommits = "its in-sync disks lack writes that are known to be committed"
+var errLostCommits = errors.New("its in-sync disks lack writes that are known to be committed")
 
 // reconcile decides from the reports which disks are kept and where the previous epoch ends; nil,
 // and why, if fewer than k disks of an extent can be trusted. No batch at or below c0 is ever cut;
 // each batch above is kept whole or dropped whole (B: C1, C2, C15, L6).
-func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
+func reconcile(v *raid.Volume, reports []diskReport) (c *choice, err error) {
 	insync := v.InSync()
 	var in []diskReport
 	// For an unsure volume, Forced only says which disks not to wait for: see trustedDisks.
 	c = &choice{forced: v.Forced && !v.Unsure, unsure: v.Unsure}
 	if v.Unsure {
+		var why string
 		insync, why = trustedDisks(v, reports)
 		if why != "" {
-			return nil, why
+			return nil, errors.New(why)
 		}
 	}
 	for _, r := range reports {
@@ -262,29 +268,15 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 	if !c.forced {
 		c.liars = liars(v, in, c.c0)
 	}
-	f1, f2 := raid.DiskSet{}, raid.DiskSet{}
-	for _, r := range in {
-		if c.liars.Has(r.disk) {
-			continue
-		}
-		f1 = append(f1, r.disk)
-		if r.rep.BootStart == r.rep.BootNow {
-			f2 = append(f2, r.disk)
-		}
+	c.lostWrites = c.liars
+	c.f = reporters(in).Minus(c.liars)
+	if !v.SufficesOf(insync, c.f) {
+		return nil, fmt.Errorf("%s without %s", TooFewIntact, insync.Minus(c.f).Text())
 	}
-	if !v.SufficesOf(insync, f1) {
-		return nil, TooFewIntact + " without " + insync.Minus(f1).Text()
-	}
-	c.f, c.end = f1, endOf(v, in, f1, c.c0, c.short)
-	if len(f2) < len(f1) && v.SufficesOf(insync, f2) {
-		// A disk whose host rebooted may have lost a cache: leave it out rather than cut what
-		// others kept (B: C15b).
-		if end := endOf(v, in, f2, c.c0, c.short); end > c.end {
-			c.f, c.end = f2, end
-		}
-	}
+	c.end = endOf(v, in, c.f, c.c0, c.short)
+	c.keepNewest(v, in, insync)
 	if !c.forced && !c.unsure && !c.short && endsTooEarly(v, reports, c.end) {
-		return nil, lostCommits
+		return nil, errLostCommits
 	}
 	if v.Unsure {
 		c.begun = begun(reports, c.f)
@@ -293,7 +285,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, why string) {
 			c.liars = v.Disks().Minus(c.f) // they may have continued alone
 		}
 	}
-	return c, ""
+	return c, nil
 }
 
 // behind returns the in-sync disks that have lost an epoch, or what others know was committed. If
@@ -370,6 +362,9 @@ func lacksCommitted(v *raid.Volume, in []diskReport, r diskReport, c0 raid.Seq) 
 	for _, other := range in {
 		if other.disk == r.disk {
 			continue
+		}
+		if lacksAcked(r, other) {
+			return true
 		}
 		for _, id := range other.rep.Records {
 			committed := id.Seq <= c0 && counts(v, other.rep, id)
@@ -603,6 +598,7 @@ func (o *Owner) activate(before raid.DiskSet) {
 	if keptWritesAreStored(o.v) { // otherwise their hosts repeat them
 		o.lists.rollForward(kept)
 	}
+	o.reportLiars()
 	o.fence.reports = nil
 	o.scrub.start(o.now, o.cfg.Seed)
 	o.event(raid.OwnerEvent{Kind: raid.EventActive, Disks: f})

@@ -416,6 +416,7 @@ func (o *Owner) activeStep() {
 	o.watchMembers()
 	o.settle()
 	o.resyncStep()
+	o.repairLostWrites()
 	if o.migration != nil {
 		o.migrationStep()
 		o.lists.noteCopied(o.migration.full())
@@ -554,7 +555,7 @@ func (o *Owner) releaseStep() {
 	}
 	for _, x := range o.disks {
 		if x.takesPart() {
-			o.send(x, x.chain.committed(o.commit))
+			o.sendCommit(x)
 		}
 	}
 	o.event(raid.OwnerEvent{Kind: raid.EventReleased})

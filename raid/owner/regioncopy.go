@@ -236,7 +236,7 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 		return
 	}
 	o.endCopy(c)
-	if c.kind == jobRepair {
+	if c.kind == jobRepair && !c.damage.reported {
 		text := fmt.Sprintf("extent %d, %d of the blocks %d to %d", c.key.Extent, len(c.only), c.only[0],
 			c.only[len(c.only)-1])
 		if c.damage.why != "" {
@@ -319,7 +319,7 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 func (o *Owner) repair(k raid.RowKey, role int) {
 	if x := o.shards.disk(k, role); x.readable() && !o.copies.repairs(x, k) {
 		o.startCopy(&fillJob{kind: jobRepair, x: x, key: k.Region(), first: k.Block, count: 1,
-			only: []uint32{k.Block}, damage: damage{x.why, 1}})
+			only: []uint32{k.Block}, damage: damage{why: x.why, blocks: 1}})
 		o.scrub.suspect(k.Region())
 	}
 }

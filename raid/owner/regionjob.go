@@ -62,6 +62,8 @@ type sentFill struct {
 type damage struct {
 	why    string // may be empty
 	blocks int    // that it could not read, or not as they were written
+
+	reported bool // by the disk when it was opened; one event covers all such repairs
 }
 
 // regionJob returns a job for a whole region.

@@ -81,7 +81,7 @@ func (o *Owner) compare(c *fillJob) {
 		at := raid.RowKey{Extent: c.key.Extent, Block: c.first}
 		if x := o.shards.disk(at, role); len(w.blocks) > 0 && x.readable() { // it may have gone since it answered
 			o.startCopy(&fillJob{kind: jobRepair, x: x, key: c.key, first: c.first, count: c.count,
-				only: w.blocks, damage: damage{x.why, w.bad}})
+				only: w.blocks, damage: damage{why: x.why, blocks: w.bad}})
 		}
 		if t := o.shards.destination(at, role); t != nil && len(w.blocks) > 0 {
 			o.migration.recopy(t.x, c.key) // it may have been copied with a parity that did not fit

@@ -37,6 +37,11 @@ func (f *fencing) watermarks(v *raid.Volume, c *raid.VolumeCommand) map[raid.Dis
 				w.Seq = max(w.Seq, id.Seq)
 			}
 		}
+		for _, witness := range kept {
+			if !v.Unsure && witness.rep.Start >= v.Member(d).Since {
+				w.Seq = max(w.Seq, witness.rep.AckOf(d))
+			}
+		}
 		out[d] = w
 	}
 	return out

@@ -33,6 +33,8 @@ type Disk struct {
 	kept                  map[blockKey]raid.Seq // what came on former ones, as of when it counts; nil: no resync
 	shards                []raid.ShardRef       // as the last Start named them
 	inSyncList            *raid.InSyncList
+	peerAcks              []raid.PeerAck
+	lostInPlace           []blockKey // see LoseInPlace
 }
 
 type regionAt struct{ ext, region uint32 }
@@ -98,7 +100,7 @@ func (m *Disk) Handle(q raid.DiskRequest) *raid.DiskReply {
 	case *raid.ReqPrepare:
 		return m.prepare(r, rep)
 	case *raid.ReqCommit:
-		m.learn(r.Commit, r.Touch)
+		m.learn(r.Commit, r.Touch, r.PeerAcks)
 		rep.Kind, rep.Seq, rep.Commit = raid.RepAck, m.endseq(), m.commit
 	case *raid.ReqFill:
 		return m.fill(r, rep)
@@ -132,7 +134,8 @@ func (m *Disk) Handle(q raid.DiskRequest) *raid.DiskReply {
 func (m *Disk) report() *raid.Report {
 	out := &raid.Report{InSyncList: m.inSyncList, Start: m.start, Commit: m.commit, Applied: m.applied,
 		EndSeq: m.endseq(), Base: m.base, Damaged: m.damaged || m.wiped && !m.trusting,
-		BootStart: raid.BootID{m.bootStart}, BootNow: raid.BootID{m.boots}}
+		BootStart: raid.BootID{m.bootStart}, BootNow: raid.BootID{m.boots},
+		PeerAcks: m.peerAcks, BadBlocks: len(m.badRuns()) > 0}
 	for _, rec := range m.log {
 		if rec.Seq > m.applied {
 			out.Records = append(out.Records, raid.RecordID{Epoch: rec.Epoch, Seq: rec.Seq, BID: rec.BID, Parts: rec.Parts, Reqs: rec.Reqs})
@@ -163,6 +166,7 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 		upto = max(upto, m.endseq())
 		m.commit = max(m.commit, r.End)
 		m.fence, m.start, m.bootStart = r.Epoch, r.Epoch, m.boots
+		m.peerAcks = nil
 	case r.Stream > m.stream:
 		m.damaged = m.damaged || m.endseq() < r.Acked
 	default:
@@ -183,6 +187,9 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 	m.stream, m.shards, m.came, m.first = r.Stream, r.Shards, nil, 0
 	m.LearnInSyncList(r.InSyncList)
 	rep.Kind, rep.EndSeq, rep.Damaged, rep.Commit, rep.Quota = raid.RepStarted, m.endseq(), m.damaged, m.commit, 1<<20
+	for _, run := range m.badRuns() {
+		rep.AddBadRun(run)
+	}
 	return rep
 }
 
@@ -201,12 +208,13 @@ func (m *Disk) prepare(r *raid.ReqPrepare, rep *raid.DiskReply) *raid.DiskReply 
 		rep.Kind, rep.Nack, rep.EndSeq = raid.RepNack, raid.NackGap, m.endseq()
 		return rep
 	}
-	m.learn(r.Commit, r.Touch)
+	m.learn(r.Commit, r.Touch, r.PeerAcks)
 	rep.Kind, rep.Seq, rep.Commit = raid.RepAck, m.endseq(), m.commit
 	return rep
 }
 
-func (m *Disk) learn(c, touch raid.Seq) {
+func (m *Disk) learn(c, touch raid.Seq, acks []raid.PeerAck) {
+	m.peerAcks, _ = raid.MergeAcks(slices.Clone(m.peerAcks), acks)
 	if m.endseq() >= touch {
 		m.commit = max(m.commit, c)
 	}
@@ -487,6 +495,24 @@ func (m *Disk) LoseTail(n raid.Seq) {
 	m.stream, m.held, m.wiped, m.came, m.kept = 0, nil, false, nil, nil
 	m.commit = min(m.commit, n-1)
 	m.log = slices.DeleteFunc(m.log, func(r *raid.Record) bool { return r.Seq >= n })
+}
+
+// LoseInPlace is a power cut that takes a block from the drive's cache after a checkpoint has
+// covered it. The disk notices that when it is opened.
+func (m *Disk) LoseInPlace(row raid.RowKey, gen uint64) {
+	m.boots++
+	m.stream = 0
+	m.SpoilRow(row, gen)
+	m.lostInPlace = append(m.lostInPlace, blockKey{row.Extent, row.Block, gen})
+}
+
+func (m *Disk) badRuns() (out []raid.BadRun) {
+	for _, k := range m.lostInPlace {
+		if m.bad[k] {
+			out = append(out, raid.BadRun{Extent: k.ext, Gen: k.gen, First: k.no, Count: 1})
+		}
+	}
+	return out
 }
 
 // Copy returns the disk as it is now, for it to fall back to.

@@ -243,7 +243,29 @@ func (r *reader) inSyncList() *raid.InSyncList {
 	return p
 }
 
+// packReport returns a reply in which the newer fields of its report have moved to fields that
+// earlier releases ignore there. unpackReport moves them back.
+func packReport(p *raid.DiskReply) *raid.DiskReply {
+	out := *p
+	out.Damaged, out.Regions = p.Report.BadBlocks, nil
+	for _, ack := range p.Report.PeerAcks {
+		out.Regions = append(out.Regions, raid.Seq(ack.Disk), ack.Seq)
+	}
+	return &out
+}
+
+func unpackReport(p *raid.DiskReply) {
+	for pairs := p.Regions; len(pairs) >= 2; pairs = pairs[2:] {
+		p.Report.PeerAcks = append(p.Report.PeerAcks, raid.PeerAck{Disk: raid.DiskID(pairs[0]), Seq: pairs[1]})
+	}
+	p.Report.BadBlocks = p.Damaged
+	p.Damaged, p.Regions = false, nil
+}
+
 func (w *writer) reply(p *raid.DiskReply) {
+	if p.Report != nil {
+		p = packReport(p)
+	}
 	w.u8(byte(p.Kind))
 	w.u64(uint64(p.Vol))
 	w.u32(uint32(p.Disk))
@@ -331,6 +353,7 @@ func (r *reader) reply() *raid.DiskReply {
 	}
 	if r.flag() {
 		p.Report = r.report()
+		unpackReport(p)
 	}
 	if n := r.count(1); n > 0 {
 		there := r.take(n)

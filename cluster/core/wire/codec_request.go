@@ -36,6 +36,8 @@ type requestForm struct {
 	blocks     []raid.Block
 	rec        *raid.Record
 	inSyncList *raid.InSyncList
+	// They are sent as shards, which earlier releases ignore in a Prepare or Commit.
+	peerAcks []raid.PeerAck
 }
 
 // heldTouch makes disks of the first release refuse a ReqHeld, which they take for a ReqRegions: no
@@ -48,8 +50,9 @@ func (f *requestForm) take(q raid.DiskRequest) {
 	switch q := q.(type) {
 	case *raid.ReqPrepare:
 		f.kind, f.rec, f.commit, f.touch, f.flag = wirePrepare, q.Rec, q.Commit, q.Touch, q.Late
+		f.peerAcks = q.PeerAcks
 	case *raid.ReqCommit:
-		f.kind, f.commit, f.touch = wireCommit, q.Commit, q.Touch
+		f.kind, f.commit, f.touch, f.peerAcks = wireCommit, q.Commit, q.Touch, q.PeerAcks
 	case *raid.ReqRead:
 		f.kind, f.s, f.touch, f.extent, f.gen, f.first, f.count = wireRead, q.S, q.Touch, q.Extent, q.Gen, q.First,
 			q.Count
@@ -91,10 +94,11 @@ func (f *requestForm) request(in *Incoming) raid.DiskRequest {
 		if f.rec == nil {
 			return nil
 		}
-		in.reqs.prepare = raid.ReqPrepare{Envelope: f.env, Rec: f.rec, Commit: f.commit, Touch: f.touch, Late: f.flag}
+		in.reqs.prepare = raid.ReqPrepare{Envelope: f.env, Rec: f.rec, Commit: f.commit, Touch: f.touch, Late: f.flag,
+			PeerAcks: f.peerAcks}
 		return &in.reqs.prepare
 	case wireCommit:
-		in.reqs.commit = raid.ReqCommit{Envelope: f.env, Commit: f.commit, Touch: f.touch}
+		in.reqs.commit = raid.ReqCommit{Envelope: f.env, Commit: f.commit, Touch: f.touch, PeerAcks: f.peerAcks}
 		return &in.reqs.commit
 	case wireRead:
 		in.reqs.read = raid.ReqRead{Envelope: f.env, S: f.s, Touch: f.touch, Extent: f.extent, Gen: f.gen,
@@ -165,7 +169,12 @@ func (w *writer) request(q raid.DiskRequest) {
 	w.u32(f.count)
 	w.flags(f.last, f.inSyncList != nil)
 	w.flag(f.flag)
-	w.u32(uint32(len(f.shards)))
+	w.u32(uint32(len(f.peerAcks) + len(f.shards)))
+	for _, ack := range f.peerAcks {
+		w.u32(uint32(ack.Disk))
+		w.u64(uint64(ack.Seq))
+		w.u32(0)
+	}
 	for _, s := range f.shards {
 		w.u32(s.Extent)
 		w.u64(s.Gen)
@@ -203,7 +212,14 @@ func (r *reader) request() raid.DiskRequest {
 	last, hasList := r.flags()
 	f.last, f.flag = last, r.flag()
 	for range r.count(16) {
-		f.shards = append(f.shards, raid.ShardRef{Extent: r.u32(), Gen: r.u64(), Regions: r.u32()})
+		s := raid.ShardRef{Extent: r.u32(), Gen: r.u64(), Regions: r.u32()}
+		if f.kind != wirePrepare && f.kind != wireCommit {
+			f.shards = append(f.shards, s)
+			continue
+		}
+		ack := raid.PeerAck{Disk: raid.DiskID(s.Extent), Seq: raid.Seq(s.Gen)}
+		r.in.peerAcks = append(r.in.peerAcks[:len(f.peerAcks)], ack)
+		f.peerAcks = r.in.peerAcks
 	}
 	for range r.count(24) {
 		f.hist = append(f.hist,

@@ -17,6 +17,8 @@ type Incoming struct {
 	reqs  frequentRequests
 	rec   raid.Record
 	reply raid.DiskReply
+
+	peerAcks []raid.PeerAck
 }
 
 // frequentRequests has memory for one request of each type that comes often.
