@@ -145,28 +145,34 @@ func holdAttachments(ctx context.Context, input io.Reader) error {
 	if err := json.NewDecoder(input).Decode(&hosts); err != nil {
 		return err
 	}
-	var connecting errgroup.Group
-	connecting.SetLimit(4) // nodes limit the logins in progress
 	for _, h := range hosts {
-		key, err := nvme.ParseKey(h.Key)
-		if err != nil {
+		if _, err := h.connect(ctx); err != nil {
 			return err
 		}
-		opt := nvmehost.Options{NQN: h.NQN, Key: key}
-		found, err := nvmehost.Discover(ctx, opt, h.Node)
-		if err != nil {
-			return err
-		}
-		for _, v := range found {
-			connecting.Go(func() error {
-				_, err := nvmehost.Connect(ctx, opt, v.NQN, v.Ports)
-				return err
-			})
-		}
-	}
-	if err := connecting.Wait(); err != nil {
-		return err
 	}
 	<-ctx.Done()
 	return nil
+}
+
+// connect connects a host to all its volumes.
+func (h idleHost) connect(ctx context.Context) ([]*nvmehost.Host, error) {
+	key, err := nvme.ParseKey(h.Key)
+	if err != nil {
+		return nil, err
+	}
+	opt := nvmehost.Options{NQN: h.NQN, Key: key}
+	found, err := nvmehost.Discover(ctx, opt, h.Node)
+	if err != nil {
+		return nil, err
+	}
+	volumes := make([]*nvmehost.Host, len(found))
+	var connecting errgroup.Group
+	connecting.SetLimit(4) // nodes limit the logins in progress
+	for i, v := range found {
+		connecting.Go(func() (err error) {
+			volumes[i], err = nvmehost.Connect(ctx, opt, v.NQN, v.Ports)
+			return err
+		})
+	}
+	return volumes, connecting.Wait()
 }

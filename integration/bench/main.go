@@ -11,6 +11,7 @@
 //	bench attachments the cost of idle NVMe/TCP hosts (attachments.go)
 //	bench overload    capped disks, under up to four times their capacity (overload.go)
 //	bench stalls      how long each fault of a volume's owner stalls a host (stalls.go)
+//	bench quiet       two builds with many lightly used volumes on many disks (quiet.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
 // explains the figures.
@@ -67,6 +68,7 @@ var benchmarks = map[string]*benchmark{
 	"compare": &compareBenchmark, "manual": &manualBenchmark, "thin": &thinBenchmark,
 	"attachments": &attachmentsBenchmark, "aged": &agedBenchmark, "slowed": &slowedBenchmark,
 	"recovery": &recoveryBenchmark, "overload": &overloadBenchmark, "stalls": &stallsBenchmark,
+	"quiet": &quietBenchmark,
 }
 
 // bencher is one run of a benchmark.
@@ -112,6 +114,9 @@ func main() {
 func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error {
 	if slices.Equal(args, []string{holdCommand}) {
 		return holdAttachments(ctx, os.Stdin)
+	}
+	if slices.Equal(args, []string{quietHostsCommand}) {
+		return serveQuietHosts(ctx, os.Stdin, stdout)
 	}
 	name := "targets"
 	if len(args) > 0 && benchmarks[args[0]] != nil {
