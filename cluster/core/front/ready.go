@@ -16,11 +16,17 @@ import (
 // ready whenever its volume is.
 
 const (
-	// lingerNs is how long a volume stays ready after an input, because more may follow.
-	lingerNs = 20 * ms
+	// lingerNs is how long a volume stays ready after an input, because more may follow. It is
+	// short, because every turn steps every ready volume, whoever the turn's input is for.
+	lingerNs = ms
 	// timerSlackNs is how late a timer may expire. Timers share the node's ticks, instead of waking
 	// the process once for each volume.
 	timerSlackNs = 50 * ms
+	// A timer of up to shortTimerNs has no slack, because the disks must learn of a commit in time.
+	shortTimerNs = 20 * ms
+	// expireMax bounds the timers that expire in one turn. All written volumes step their in-sync
+	// lists at the same moment, and hosts must not wait for a thousand of them.
+	expireMax = 64
 
 	// While readyMax volumes are ready, those that no host uses wait in a queue for news that
 	// concerns all volumes. A turn that visited thousands could outlast the node's lease. The queue
@@ -43,8 +49,10 @@ type Schedule struct {
 	ready    []*Volume // sorted by id
 	queue    []*Volume // see WakeSoon
 	timers   timerHeap
-	tickedNs int64
-	ticked   bool // since the last Retire
+	tickedNs int64 // the timers up to this time have expired
+
+	retiredNs  int64 // when Retire last looked at the volumes
+	punctualNs int64 // timers up to this time have no slack
 
 	admittedNs   int64 // when the queue last advanced
 	yieldsToNs   int64 // see Yield
@@ -224,8 +232,13 @@ func (s *Schedule) targets() iter.Seq[*Volume] {
 
 // Tick makes the volumes ready whose timers have expired.
 func (s *Schedule) Tick() {
-	s.tickedNs, s.ticked = s.fr.now, true
-	for len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now {
+	s.tickedNs = s.fr.now
+	for expired := 0; len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now; expired++ {
+		if expired == expireMax {
+			s.punctualNs = max(s.punctualNs, s.fr.now)
+			s.tickedNs = s.timers[0].scheduled.untilNs - 1
+			break
+		}
 		v := s.timers[0]
 		if s.hasSpace() || s.fr.InUse(v.ID) {
 			s.makeReady(v)
@@ -238,12 +251,12 @@ func (s *Schedule) Tick() {
 }
 
 // Retire lets the idle volumes sleep, and appends their ids to slept. It is called at the end of
-// each turn, but looks at the volumes only after a Tick.
+// each turn, but looks at the volumes only once in lingerNs.
 func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
-	if !s.ticked {
+	if s.fr.now-s.retiredNs < lingerNs {
 		return slept
 	}
-	s.ticked = false
+	s.retiredNs = s.fr.now
 	s.ready = slices.DeleteFunc(s.ready, func(v *Volume) bool {
 		at, nowNs := &v.scheduled, s.fr.now
 		if nowNs-at.inputNs < lingerNs {
@@ -258,6 +271,9 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 		if at.untilNs != never {
 			heap.Push(&s.timers, v)
 		}
+		if at.untilNs <= nowNs+shortTimerNs {
+			s.punctualNs = max(s.punctualNs, at.untilNs)
+		}
 		at.ready, slept = false, append(slept, v.ID)
 		return true
 	})
@@ -266,13 +282,17 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 
 // nextNs returns when the timers need a Tick.
 func (s *Schedule) nextNs() int64 {
+	atNs := int64(never)
+	if len(s.timers) > 0 {
+		atNs = s.timers[0].scheduled.untilNs
+	}
+	if atNs > s.punctualNs {
+		atNs = max(atNs, s.tickedNs+timerSlackNs)
+	}
 	if len(s.queue) > 0 {
-		return s.admittedNs + admitEveryNs
+		atNs = min(atNs, s.admittedNs+admitEveryNs)
 	}
-	if len(s.timers) == 0 {
-		return never
-	}
-	return max(s.timers[0].scheduled.untilNs, s.tickedNs+timerSlackNs)
+	return atNs
 }
 
 // timerHeap implements heap.Interface for the sleeping volumes that have a timer.
