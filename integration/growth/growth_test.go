@@ -57,6 +57,21 @@ func TestWorkGrowsAtMostLinearly(t *testing.T) {
 	compare(t, "a failover", small[3], large[3], 6*many/few, 150*many)
 }
 
+func TestAWriteCostsNothingForOtherVolumesAndDisks(t *testing.T) {
+	binary := build(t)
+	writes := func(volumes, disksEach int) counts {
+		return countStages(t, binary, "TestQuietWorkload", 2,
+			fmt.Sprint("-workload-volumes=", volumes), fmt.Sprint("-workload-disks-each=", disksEach))[1]
+	}
+	small := writes(4, 1)
+	compare(t, "writes beside quiet volumes", small, writes(200, 1), 2, 250) // a heartbeat may visit each once
+
+	// An owner looks at all its disks in each step, but must send requests only to the written ones.
+	wide := writes(4, 8)
+	maps.DeleteFunc(wide, func(block string, _ int) bool { return !strings.HasPrefix(block, "clade/cluster/core/route") })
+	compare(t, "writes on many disks", small, wide, 1, 0)
+}
+
 // compare reports the blocks whose counts grow by more than a factor and a constant.
 func compare(t *testing.T, stage string, small, large counts, factor, constant int) {
 	t.Helper()

@@ -22,7 +22,7 @@ func (o *Owner) IdleUntilNs() int64 {
 	untilNs := o.lists.idleUntilNs(o.commit)
 	whole := true
 	for _, x := range o.disks {
-		untilNs, whole = min(untilNs, x.idleUntilNs(o.commit)), whole && x.readable()
+		untilNs, whole = min(untilNs, x.idleUntilNs(o.commit, o.commitDueNs())), whole && x.readable()
 	}
 	if whole || o.scrub.job != nil { // scrubbing waits for all disks
 		untilNs = min(untilNs, o.scrub.idleUntilNs())
@@ -50,16 +50,19 @@ func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {
 	case len(r.forward) > 0 || (aging && r.current.Steps() < r.stepsOwed):
 		return 0
 	case aging && r.needsStep(commit):
-		return r.steppedNs + stepEveryNs
+		return r.beatNs
 	}
 	return math.MaxInt64
 }
 
 // idleUntilNs lets a degraded volume be idle too, or a node that is down would keep all of its
 // volumes' owners busy.
-func (x *disk) idleUntilNs(commit raid.Seq) int64 {
+func (x *disk) idleUntilNs(commit raid.Seq, commitDueNs int64) int64 {
+	settled := x.inW && x.inSync && x.idle()
 	switch {
-	case x.inW && x.inSync && x.idle() && x.chain.commitSent >= commit:
+	case settled && x.needsCommit(commit):
+		return commitDueNs
+	case settled:
 		return math.MaxInt64
 	case x.inW || x.inJ || x.inSync:
 		return 0

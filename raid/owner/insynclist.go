@@ -30,9 +30,9 @@ type inSyncLists struct {
 	watermarks    bool                 // see RecordWatermarks
 	stepsOwed     uint64               // steps that the list needs before a disk is named: see outdate
 	steppedAt     raid.Seq             // commit point at the last step
-	steppedNs     int64
-	stepsDue      int    // steps that have yet to follow the last change of the disks
-	copied        uint32 // progress of the migration at that change
+	beatNs        int64                // when the next step is due; 0: none is planned
+	stepsDue      int                  // steps that have yet to follow the last change of the disks
+	copied        uint32               // progress of the migration at that change
 	floor         raid.Floor
 }
 
@@ -89,15 +89,25 @@ func (r *inSyncLists) needsStep(commit raid.Seq) bool { return commit != r.stepp
 // current list. The disks of W are therefore never two steps apart. A disk that is further behind
 // was restored from an old image (see raid.InSyncList.Outdated).
 func (r *inSyncLists) stepIfDue(l disks, t *progress) bool {
-	due := (r.needsStep(t.commit) && t.now-r.steppedNs >= stepEveryNs) || r.current.Steps() < r.stepsOwed
+	r.planStep(t)
+	due := (r.beatNs != 0 && t.now >= r.beatNs) || r.current.Steps() < r.stepsOwed
 	if !r.enabled || !r.aging || !due || !r.storedByAll(l, r.current.No) {
 		return false
 	}
 	r.raiseFloor(l)
 	r.stepsDue = max(r.stepsDue-1, 0)
 	r.current.No = r.current.NextStep()
-	r.steppedAt, r.steppedNs = t.commit, t.now
+	r.steppedAt, r.beatNs = t.commit, 0
+	r.planStep(t)
 	return true
+}
+
+// planStep schedules a step that has become necessary for the node's next beat. All volumes of a
+// node then step together, so that a disk stores all their lists with one journal write.
+func (r *inSyncLists) planStep(t *progress) {
+	if r.beatNs == 0 && r.needsStep(t.commit) {
+		r.beatNs = (t.now/stepEveryNs + 1) * stepEveryNs
+	}
 }
 
 // outdate is called when the resync of an empty disk begins. That disk may have taken the number of
@@ -109,7 +119,7 @@ func (r *inSyncLists) outdate() {
 	}
 }
 
-// stepEveryNs is the minimum time between two steps that writes cause.
+// stepEveryNs is the time between two beats.
 const stepEveryNs = 500 * ms
 
 // sendTo returns the in-sync list that a disk is sent now, in the request with this id; nil if
@@ -203,5 +213,18 @@ func (o *Owner) sendInSyncList() {
 			id := o.newID()
 			o.ask(x, id, &raid.ReqInSyncList{S: o.commit, InSyncList: o.lists.sendTo(x, id, o.now)})
 		}
+	}
+}
+
+// sendStep sends a new step. With the last step after a write, all disks also get the commit point,
+// in the same journal write: disks that later leave an idle volume can be rewound to only if they
+// agree on it.
+func (o *Owner) sendStep() {
+	o.sendInSyncList()
+	if o.lists.needsStep(o.commit) {
+		return
+	}
+	for _, x := range o.disks {
+		x.chain.commitWanted = o.commit
 	}
 }

@@ -341,10 +341,14 @@ func (o *Owner) NextTickNs() int64 {
 	}
 	if o.state == raid.OwnerActive && len(o.queue.batches) == 0 {
 		for _, x := range o.disks {
-			if x.chain.commitSent < o.commit && x.takesPart() { // as in tellCommit
-				t = min(t, max(o.now, o.commitMoved+o.cfg.CommitIdleNs))
+			if x.needsCommit(o.commit) {
+				t = min(t, max(o.now, o.commitDueNs()))
+				break
 			}
 		}
+	}
+	if o.lists.beatNs > o.now {
+		t = min(t, o.lists.beatNs)
 	}
 	if o.state == raid.OwnerActive && o.migration != nil && o.migration.recoder.ready() {
 		return o.now
@@ -425,7 +429,7 @@ func (o *Owner) activeStep() {
 		o.fx.Forward = append(o.fx.Forward, o.lists.answerable(o.disks)...)
 	}
 	if o.lists.stepIfDue(o.disks, &o.progress) {
-		o.sendInSyncList()
+		o.sendStep()
 	}
 	o.form()
 	o.scrubStep() // it locks regions for which writes may be waiting

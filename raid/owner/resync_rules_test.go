@@ -220,7 +220,7 @@ func TestListsRecordThePlacementAndStepOnlyAfterWrites(t *testing.T) {
 	if l := o.lists.current; l.Places != o.v.Places() || !slices.Equal(l.In, raid.DiskSet{1, 2}) {
 		t.Errorf("the first list is %+v", l)
 	}
-	for _, want := range []bool{true, false} {
+	for _, want := range []bool{false, true, false} { // the step waits for the next beat
 		o.storeLists()
 		o.now += stepEveryNs
 		if o.lists.stepIfDue(o.disks, &o.progress) != want {
@@ -415,7 +415,7 @@ func TestAResyncPlansEachExtentWhenItsRepliesHaveArrived(t *testing.T) {
 
 func TestWritesStepTheListOnlyAtIntervals(t *testing.T) {
 	o, _ := rejoining()
-	for i, want := range []bool{true, false, true} {
+	for i, want := range []bool{false, false, true, false, true} {
 		o.commit++
 		if o.lists.stepIfDue(o.disks, &o.progress) != want {
 			t.Errorf("write %d causes a step: %v", i, !want)

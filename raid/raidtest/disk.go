@@ -533,5 +533,8 @@ func copied(rec *raid.Record) *raid.Record {
 	return &c
 }
 
+// Commit returns the commit point that the disk knows.
+func (m *Disk) Commit() raid.Seq { return m.commit }
+
 // Fence returns the epoch that the disk has promised last.
 func (m *Disk) Fence() raid.Epoch { return m.fence }
