@@ -144,6 +144,7 @@ var commands = byName(
 	core[MountJoinSecret]("mount_join_secret"),
 	core[MountToken]("mount_token"),
 	core[MountedTokenUsed]("mounted_token_used"),
+	nodes[SetAlerts]("set_alerts").grantsAccess(),
 	nodes[Note]("note"),
 	core[ReplicationEdit]("replication"),
 
@@ -243,5 +244,6 @@ func ParseCommand(typ string, body []byte) (Body, error) {
 	return b, nil
 }
 
-// GrantsAccess reports whether a command changes credentials: tokens, invites and repositories.
+// GrantsAccess reports whether a command changes credentials: tokens, invites, repositories and
+// alert targets.
 func GrantsAccess(typ string) bool { return commands[typ].keys }

@@ -48,3 +48,6 @@ func (c *SetDraining) mark(s *State, nodes ...*Node) {
 		n.Draining = c.On || n.Drains != 0
 	}
 }
+
+// DrainedToStop reports whether the node is drained only because its process was told to stop.
+func (n *Node) DrainedToStop() bool { return n.Drains == drainOfStop }

@@ -127,6 +127,7 @@ const (
 
 	CapFormerHosts Capability = 16 // Access.Former
 	CapYield       Capability = 16 // History.Decided: a history that has only added bookkeeping yields
+	CapAlerts      Capability = 16 // SetAlerts; nodes share the delivery of alerts
 )
 
 // At reports whether a cluster at the given feature level has the capability.

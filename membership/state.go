@@ -280,6 +280,8 @@ type Credentials struct {
 	MountedTokens Fingerprints `json:"mounted_tokens,omitempty"`
 
 	Ledger KeyLedger `json:"key_ledger,omitempty"` // feature level 15
+
+	Alerts AlertTargets `json:"alerts,omitzero"` // they hold the cluster's credentials for others; feature level 16
 }
 
 // Recoveries is what a cluster knows about the times that `clade recover` has recreated it.

@@ -132,6 +132,8 @@ type ScrubStatus struct {
 	Earlier uint64 `json:"earlier,omitempty"`
 	// Skipped counts the regions that were not verified, because a disk did not answer.
 	Skipped uint64 `json:"skipped,omitempty"`
+	// LateHours is how long the next region of a normal pass has been due.
+	LateHours uint32 `json:"late_hours,omitempty"`
 }
 
 // Found describes the findings for an operator.

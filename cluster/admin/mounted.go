@@ -34,7 +34,7 @@ func (m *mounted) presented(t *membership.Token) {
 
 func (m *mounted) watch(ctx context.Context) {
 	files := m.s.node.Options().Mounted
-	if files.JoinSecret == "" && files.AdminToken == "" {
+	if files.JoinSecret == "" && files.AdminToken == "" && alertsDir() == "" {
 		return
 	}
 	ctx = context.WithValue(ctx, callerKey{}, caller{name: "a mounted file"})
@@ -48,6 +48,9 @@ func (m *mounted) watch(ctx context.Context) {
 			hash := membership.Hash(token.Hash(text))
 			return &membership.MountToken{Hash: hash, NowMs: time.Now().UnixMilli()}, token.Check(text)
 		})
+		if dir := alertsDir(); dir != "" {
+			m.report(ctx, "install the alert targets", dir, m.installAlerts(ctx, dir))
+		}
 		if used := m.used.Load(); used != nil {
 			_ = m.propose(ctx, "token revoke "+membership.PreviousToken, used) // the next turn repeats it
 		}
@@ -67,6 +70,11 @@ func (m *mounted) follow(ctx context.Context, action, path string, parse func(st
 	if err == nil {
 		err = m.propose(ctx, action, command)
 	}
+	m.report(ctx, action, path, err)
+}
+
+// report keeps a notice while an action fails.
+func (m *mounted) report(ctx context.Context, action, path string, err error) {
 	key := strings.ReplaceAll(action, " ", "-")
 	if err == nil || ctx.Err() != nil {
 		delete(m.warned, action)

@@ -329,8 +329,8 @@ func mayTokens(c caller, q *wire.AdminRequest) error {
 		return nil
 	}
 	if membership.GrantsAccess(q.Type) {
-		return errors.New("tokens and backup repositories are changed on a node, or over https with an admin " +
-			"token; admin.tcp has no authentication")
+		return errors.New("tokens, alert targets and backup repositories are changed on a node, or over https " +
+			"with an admin token; admin.tcp has no authentication")
 	}
 	return nil
 }

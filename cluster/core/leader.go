@@ -380,6 +380,9 @@ func (n *Node) nodeTermMoved(id raid.NodeID) {
 		h.termNs, h.resets = n.now, false              // connections that were reset belonged to the previous term
 		if row != nil && row.Held && n.lease.Begun() { // before this node has a term, it reads what happened long ago
 			h.strain.Started(n.now)
+			if row.Draining {
+				h.strain.StartPlanned(n.now)
+			}
 		}
 	}
 	if row != nil {

@@ -65,7 +65,8 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 			Said: x.hb,
 			Load: x.load, LoadBefore: x.before, Lapses: x.strain.Lapses(nowNs), Restarts: x.strain.Restarts(nowNs),
 			Waited: x.strain.Waited(nowNs), Starved: x.strain.Starved(nowNs), Starts: x.strain.Starts(nowNs),
-			Beats: x.strain.Beats(), AheadMs: ownAheadMs + x.aheadMs, Overload: x.strain.Overload})
+			PlannedStarts: x.strain.PlannedStarts(nowNs),
+			Beats:         x.strain.Beats(), AheadMs: ownAheadMs + x.aheadMs, Overload: x.strain.Overload})
 	}
 	return w
 }

@@ -62,6 +62,9 @@ func (x *recorder) answerPeer(ctx context.Context, q json.RawMessage) (json.RawM
 	if reply, isExchange, err := x.Answer(ctx, q); isExchange {
 		return reply, err
 	}
+	if reply, isAlerts, err := x.r.looks.notifier.Answer(ctx, q); isAlerts {
+		return reply, err
+	}
 	return disks.AnswerPeer(ctx, x.r.disks, q)
 }
 
@@ -150,7 +153,8 @@ func (x *recorder) observed(c *core.Event) {
 
 // noteProblems records the problems that have begun or ended. Any goroutine may call it.
 func (x *recorder) noteProblems(p *picture) {
-	x.Observe(&events.Observation{NowMs: time.Now().UnixMilli(), State: p.state, Status: p.status, Own: p.own})
+	x.Observe(&events.Observation{NowMs: time.Now().UnixMilli(), State: p.state, Status: p.status,
+		Own: p.ownAlerts()})
 }
 
 // isRepeat keeps a fault that is reported many times a second from displacing the history.

@@ -2,11 +2,11 @@ package daemon
 
 import (
 	"context"
-	"errors"
 	"sync"
 	"time"
 
 	"clade/cluster/core/report"
+	"clade/cluster/daemon/notify"
 	"clade/cluster/local/clock"
 	"clade/membership"
 )
@@ -24,6 +24,8 @@ type looks struct {
 
 	newsMu sync.Mutex // apart from mu, so that decoding delays no other part of a look
 	news   report.News
+
+	notifier *notify.Notifier // turns the pictures into alerts
 }
 
 // picture is the cluster as this node sees it.
@@ -35,6 +37,7 @@ type picture struct {
 	filling []report.Filling
 	state   *membership.State
 	atNs    int64
+	wallMs  int64 // the cluster's time
 	ageNs   int64 // of the parts that were copied from an earlier picture
 	partial bool  // see report.View.Select
 
@@ -61,10 +64,11 @@ func (r *Runtime) look(ctx context.Context, more func(), volumes ...string) (*pi
 		defer func() { report.AdviseKubectl(namespace, p.lists()...) }() // more notices are added below
 	}
 	p.state = view.State
-	p.atNs = view.NowNs
+	p.atNs, p.wallMs = view.NowNs, view.WallMs
 	if p.partial = view.Partial(); p.partial {
 		return p, nil
 	}
+	r.addAlertFailures(p)
 	r.looks.mu.Lock()
 	defer r.looks.mu.Unlock()
 	r.looks.moves.Add(view, p.status)
@@ -119,14 +123,4 @@ func (l *looks) pathDeadlines() report.PathDeadlines {
 		return nil
 	}
 	return l.last.due
-}
-
-// problems returns the cluster's status as of the last second, and the problems that only this node knows.
-func (l *looks) problems(context.Context) (*report.Status, []report.Problem, error) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.last == nil {
-		return nil, nil, errors.New("this node has just started")
-	}
-	return l.last.status, l.last.own, nil
 }

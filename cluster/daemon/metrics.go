@@ -124,7 +124,7 @@ func (c *nodeCollector) Collect(out chan<- prometheus.Metric) {
 		return // stopping: nothing to tell
 	}
 	s := p.status
-	ms = slices.Concat(ms, collectVolumes(s), collectMoves(s), collectVolumeIO(s))
+	ms = slices.Concat(ms, collectVolumes(s), collectMoves(s), collectVolumeIO(s), collectAlerts(c.r.Notifier()))
 	if c.ownedOnly {
 		s = withOwnedVolumes(*s)
 	}

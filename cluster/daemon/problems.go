@@ -20,10 +20,10 @@ func (r *Runtime) localProblems() []report.Problem {
 		r.san.Problems(func(path int) string { return report.PathKey(r.id.Node, path) }))
 }
 
-// localNotices lists weaknesses of this node that its operator chose. Call it in the core's goroutine.
+// localNotices lists the notices that only this node knows. Call it in the core's goroutine.
 func (r *Runtime) localNotices() []report.Problem {
 	return slices.Concat(adminNotices(&r.cfg), r.copies.problems(), configNotices(&r.cfg), r.san.Notices(),
-		r.peers.obsoleteNotices())
+		r.peers.obsoleteNotices(), r.storageNotices())
 }
 
 // copied returns the error with which this process ends if its peers take it for a copy of the node. Without any connections it is the copy, and must
@@ -42,12 +42,14 @@ func adviceOn(why mesh.Reason) string {
 
 // adminNotices reports admin addresses that let other machines command the cluster, or be overheard.
 func adminNotices(c *config.Config) (out []report.Problem) {
+	chosen := report.Alerting{Quiet: report.QuietChoice}
 	if c.Plain {
 		out = append(out, report.Problem{Key: "plain", What: "this node does not encrypt connections to nodes that also have plain = true in config.toml",
-			Do: "remove plain from config.toml, unless the cluster network is a cable between two hosts"})
+			Do:       "remove plain from config.toml, unless the cluster network is a cable between two hosts",
+			Alerting: chosen})
 	}
 	if at := c.Admin.TCP; at != "" && !loopback(at) {
-		out = append(out, report.Problem{Key: "admin-tcp",
+		out = append(out, report.Problem{Key: "admin-tcp", Alerting: chosen,
 			What: fmt.Sprintf("anyone who can reach %s can administer this cluster, without authentication", at),
 			Do: "in [admin] of config.toml, replace tcp with https; " +
 				"programs then need a token: clade token create NAME --role admin"})

@@ -21,7 +21,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/daemon/inbox"
-	"clade/cluster/daemon/notify"
 	"clade/cluster/daemon/nvmetcp"
 	"clade/cluster/daemon/offload"
 	"clade/cluster/daemon/san"
@@ -144,6 +143,7 @@ func (r *Runtime) open() error {
 	}
 	r.log = r.log.With("node", r.id.Name)
 	r.events = newRecorder(r)
+	r.looks.notifier = newNotifier(r)
 	if r.cfg.Node != r.id.Name {
 		r.log.Warn("config.toml has another name for this node than the cluster; a node keeps the name that it joined with", "ignored", r.cfg.Node)
 	}
@@ -285,10 +285,7 @@ func (r *Runtime) start() {
 	r.wg.Go(r.copies.run)
 	r.wg.Go(r.clients.run)
 	r.wg.Go(r.watchProblems)
-	if r.cfg.Notify != "" {
-		o := notify.Operator{Command: r.cfg.Notify, Node: r.id.Name, Log: r.log, Look: r.looks.problems}
-		r.wg.Go(func() { o.Notify(r.quit) })
-	}
+	r.wg.Go(func() { r.looks.notifier.Run(r.quit) })
 	r.clock.watch.Look()
 	r.clock.lookedNs, r.loop.Resume = clock.NearBootNs(), r.core
 	cpus := &r.loop.cpus

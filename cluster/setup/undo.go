@@ -105,6 +105,7 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 // overwrites whatever is left.
 var nodeFiles = []string{datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest, datadir.DisksFile,
 	datadir.EventsFile, datadir.OldEventsFile, choicesFile, datadir.NamesFile, datadir.HeldFile, datadir.PeersFile,
+	datadir.AlertsFile, datadir.ServedFile,
 	datadir.ClientsFile, datadir.ConfigFile, datadir.KeysFile, datadir.OwnKeyFile, datadir.OtherKeysFile}
 
 func removeNodeFiles(dir string) error {

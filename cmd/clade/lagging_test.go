@@ -33,6 +33,7 @@ var printingCommands = []string{
 	"volume list", "volume show db", "volume clients db", "volume label db", "volume limit db", "volume strict db",
 	"volume default-class", "group list", "group show vm", "group snapshots", "group schedule vm",
 	"replication status db", "replication manifests db", "backup repository list", "backup schedule db", "backup list",
+	"alert show",
 }
 
 // staleCommands change or copy what only the lagging node still knows by that name, label or
@@ -80,14 +81,14 @@ var otherChanges = []string{
 	"shelf auto off", "jumbo-frames off", "migration pause", "migration resume", "migration fast",
 	"migration priority hosts", "rebalance on", "rebalance off", "token create x --role read", "peer invite",
 	"node invite", "host add x --nqn nqn.x --replace", "host add y --mac 02:00:00:00:00:02 --dry-run",
-	"disk add $WORK/x --size 64MiB --dry-run", "site off --dry-run",
+	"disk add $WORK/x --size 64MiB --dry-run", "site off --dry-run", "alert set --webhook off",
 	"backup repository add x $WORK/x.repo --key-file $WORK/x.key",
 }
 
 // notRunOnLaggingNode lists the remaining commands that talk to a node, by the reason.
 var notRunOnLaggingNode = map[string][]string{
 	"it only prints, but waits for other nodes": {"top", "support", "snapshot list", "disk candidates",
-		"invitation list"},
+		"invitation list", "alert test"},
 	"it looks nothing up, and Raft checks its command":     {"upgrade finish", "node rekey", "peer add"},
 	"it must start without a quorum":                       {"site on", "disk repair", "disk wipe"},
 	"it needs root, and shares its lookup with the others": {"host connect", "host disconnect", "backup connect"},

@@ -97,7 +97,7 @@ func TestFromOneMachineToThree(t *testing.T) {
 	s.until("apart and settled", func() string {
 		out := s.run(strings.Fields("status" + at))
 		// A busy machine may cause lease losses, whose notice persists.
-		strained := strings.Count(out, "times in the last ten minutes")
+		strained := strings.Count(out, "times in the last ten minutes") + strings.Count(out, "alerts have no target")
 		if strings.Contains(out, "any one machine may stop now") && strings.Count(out, "note:") == strained {
 			return "apart and settled"
 		}

@@ -70,7 +70,8 @@ func addCommands(root *cobra.Command) {
 			root.AddCommand(c)
 		}
 	}
-	group("Monitoring", ctl.NewStatusCommand(), ctl.NewEventsCommand(), ctl.NewDFCommand(), ctl.NewTopCommand())
+	group("Monitoring", ctl.NewStatusCommand(), ctl.NewEventsCommand(), ctl.NewDFCommand(), ctl.NewTopCommand(),
+		ctl.NewAlertCommand())
 	group("Storage", ctl.NewVolumeCommand(), ctl.NewSnapshotCommand(), ctl.NewGroupCommand(), ctl.NewDiskCommand(),
 		ctl.NewMovesCommand(), ctl.NewSpreadCommand(), ctl.NewShelfCommand(), ctl.NewJumboFramesCommand())
 	group("Disaster recovery", ctl.NewBackupCommand(), ctl.NewPeerCommand(), ctl.NewReplicationCommand())

@@ -69,7 +69,8 @@ var commandRoutes = map[string]string{
 	"host revoke-key": "POST hosts",
 
 	"host add": "POST hosts", "host list": "GET hosts", "host remove": "DELETE hosts/{name}",
-	"host show":    "GET hosts/{name}",
+	"host show": "GET hosts/{name}",
+	"alert set": "PATCH alerts", "alert show": "GET alerts", "alert test": "POST alerts/test",
 	"token create": "POST tokens", "token list": "GET tokens", "token revoke": "DELETE tokens/{name}",
 	"invitation list": "GET invitations", "invitation revoke": "DELETE invitations/{id}",
 

@@ -126,6 +126,7 @@ var varying = []struct {
 	{regexp.MustCompile(`(?m)^(written|release) +.*$`), "$1 ..."},
 	{regexp.MustCompile(`(?m)^waiting for the cluster(: .*)?\n`), ""}, // on a busy machine
 	{regexp.MustCompile(`(?m)^note: node \w+ gets too little CPU time.*\n  -> .*\n`), ""},
+	{regexp.MustCompile(`(?m)^note: (to be told of failures|alerts have no target.*\n  -> ).*\n`), ""},
 	{regexp.MustCompile(`(?m)^(note: slow system disks.*\n  -> |Bottleneck: ).*\n`), ""},
 	{regexp.MustCompile(` since [0-9]{2}:[0-9]{2}\b`), " since TIME"},
 	{regexp.MustCompile(`\d{8}-\d{6}|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(  | UTC)`), "TIME$1"}, // of snapshots

@@ -67,6 +67,7 @@ func testCluster(t *testing.T, b *browser) {
 		{"token", c.useToken}, {"retire", c.retire},
 		{"create", c.create}, {"grow", c.grow}, {"limit", c.limit}, {"hand off", c.handOff},
 		{"scrub", c.scrub}, {"events", c.events}, {"tokens", c.tokens}, {"add a node", c.addNode},
+		{"alerts", c.alerts},
 		{"attach", c.attach}, {"snapshots", c.snapshots}, {"clones", c.clones},
 		{"delete", c.delete}, {"groups", c.groups}, {"drain", c.drain}, {"racks", c.racks},
 		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},

@@ -579,7 +579,7 @@ func (o *Owner) Status() raid.OwnerStatus {
 		Waiting:   o.disks.where(func(x *disk) bool { return x.inW }),
 		Joining:   o.disks.where(func(x *disk) bool { return x.inJ }),
 		Queued:    len(o.queue.writes) + len(o.queue.reads), CacheRows: len(o.cache.rows), Forced: o.forced,
-		Scrub:   o.scrub.ScrubStatus,
+		Scrub:   o.scrub.status(o.now),
 		Awaited: o.reads.away.status(o.v.Layout.K), Move: o.migration.status()}
 	for _, j := range o.joins {
 		s.Resync = append(s.Resync, j.status())

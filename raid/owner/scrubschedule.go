@@ -135,6 +135,16 @@ func (s *scrubber) restart(seed uint64) {
 	}
 }
 
+// status says also how far a normal pass lags behind its schedule.
+func (s *scrubber) status(nowNs int64) raid.ScrubStatus {
+	out := s.ScrubStatus
+	out.LateHours = 0
+	if s.passNs != 0 && s.dueNs != 0 && s.Left == 0 && nowNs > s.dueNs {
+		out.LateHours = uint32((nowNs - s.dueNs) / (3600 * second))
+	}
+	return out
+}
+
 // everyNs returns the time between two regions of a normal pass, 0 if there is none.
 func (s *scrubber) everyNs() int64 { return s.passNs / int64(max(s.Total, 1)) }
 

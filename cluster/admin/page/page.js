@@ -1,4 +1,5 @@
 // The entry point: polls the node's status, and draws the page that the URL's fragment names.
+import { alertsPage } from "./alerts.js";
 import { isAdmin, noteDrawn, request, setToken, token } from "./api.js";
 import { backupsPage } from "./backups.js";
 import { drawCharts } from "./charts.js";
@@ -30,6 +31,7 @@ const pages = [
   { at: "replication", title: "Replication", draw: replicationPage },
   { at: "backups", title: "Backups", draw: backupsPage },
   { at: "events", title: "Events", draw: eventsPage },
+  { at: "alerts", title: "Alerts", draw: alertsPage },
   { at: "tokens", title: "Tokens", admin: true, draw: tokensPage },
 ];
 

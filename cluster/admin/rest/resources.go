@@ -74,6 +74,7 @@ func Routes(s *service.Service) []Route {
 		groupReplicationRoutes(r, s)
 		siteRoutes(r, s.Site(s.Replication))
 		eventRoutes(r, s)
+		alertRoutes(r, s.Alerts)
 		groupRoutes(r, service.NewGroups(s))
 		groupSnapshotRoutes(r, service.NewGroups(s))
 		repositoryRoutes(r, s.Backups)

@@ -75,6 +75,7 @@ type Invitations interface {
 // Service executes requests of the resource API. It is safe for concurrent use.
 type Service struct {
 	Monitoring  Monitoring
+	Alerts      *Alerts
 	Clones      *Clones
 	Classes     Classes
 	Racks       Racks
@@ -96,6 +97,7 @@ func New(node Backend) *Service {
 	g := gateway{node: node}
 	x := newCreations()
 	return &Service{Monitoring: Monitoring{g}, Clones: &Clones{g, x}, Classes: Classes{g}, Racks: Racks{g},
+		Alerts:   &Alerts{cluster: g},
 		Settings: Settings{g}, Shelves: Shelves{g}, Backups: &Backups{cluster: g}, node: node, cluster: g, creations: x}
 }
 

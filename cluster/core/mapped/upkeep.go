@@ -1,6 +1,8 @@
 package mapped
 
 import (
+	"cmp"
+	"errors"
 	"slices"
 
 	"clade/cluster/core/replication"
@@ -25,6 +27,9 @@ type upkeep struct {
 	fullNs     int64  // since when writes find no space; 0: they do
 	ver        uint64 // of the volume
 
+	scheduleErr error // why the last scheduled snapshot has failed
+	dueNs       int64 // since when a scheduled snapshot is due; 0: none is
+
 	spareBytes uint64       // see SetSpare
 	sending    []sentStream // recent transfers
 	repair     rowRepair
@@ -39,6 +44,7 @@ const (
 	// without an answer.
 	fullWaitNs = 120 * second
 	sendingNs  = 30 * second // a transfer that has read nothing for this long has ended
+	overdueNs  = 3600 * second
 	dayMs      = 24 * 3600_000
 
 	fullBlocks = 64 // with more free blocks a write that found no space will find some when it is sent again
@@ -182,12 +188,30 @@ func (v *Volume) followSchedule() {
 		s := v.newSnapshot(freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled
 		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
-			u.prune = true
+			u.prune, u.scheduleErr = true, err
 			if err != nil {
 				u.retryMs = nowMs + 5000
 			}
 		})
 	}
+}
+
+// scheduleError says why the scheduled snapshot that is due has not been taken, or returns "". A
+// lack of space is left out, because the status reports that itself.
+func (v *Volume) scheduleError() string {
+	m, u, nowMs := v.Map, &v.Map.upkeep, v.node.nowMs()
+	if nowMs == 0 || m.Replica() || m.Receiving() || !u.have.Keep.Due(nowMs, u.have.TakenMs, m.short()) {
+		u.scheduleErr, u.dueNs = nil, 0
+		return ""
+	}
+	u.dueNs = cmp.Or(u.dueNs, v.node.now)
+	switch {
+	case u.scheduleErr != nil && !errors.Is(u.scheduleErr, blockmap.ErrBusy):
+		return u.scheduleErr.Error()
+	case v.node.now-u.dueNs > overdueNs:
+		return "other work on its snapshots has held them up for over an hour"
+	}
+	return ""
 }
 
 // freeName returns a name with the time in UTC that no snapshot has.
@@ -245,6 +269,7 @@ func (v *Volume) report() *wire.PoolReport {
 	out.Clone, out.Sweep = m.Origin.report(), v.sweepReport()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && v.node.now-m.reclaim.wroteNs < writingNs
 	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
+	out.ScheduleError = v.scheduleError()
 	reportHoldings(v, out)
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]

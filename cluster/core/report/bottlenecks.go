@@ -197,10 +197,12 @@ func (s *saturated) report(out *Status, busiest *VolumeStatus, latencyNs int64, 
 	if io := busiest.IO; s.resource == ResourceLink || io.weight() > 2*(io.ReadIOPS+io.WriteIOPS) {
 		limit = " --mbps N"
 	}
+	patienceNs := 6 * hourNs // a busy disk or link is no failure, unless it stays the bottleneck
 	if hurts {
-		say = out.add
+		say, patienceNs = out.add, 0
 	}
-	say("saturated-"+s.key, s.do+", or: "+refusal.Command("volume", "limit", busiest.Name)+limit, "%s", what)
+	say("saturated-"+s.key, s.do+", or: "+refusal.Command("volume", "limit", busiest.Name)+limit, "%s", what).
+		after(patienceNs)
 	out.Bottlenecks = append(out.Bottlenecks, Bottleneck{s.resource, what, busiest.Name})
 }
 

@@ -118,7 +118,7 @@ func (w *View) classNotices(out *Status) {
 	for i := range out.Disks {
 		if d := &out.Disks[i]; d.UnlikeClass != "" {
 			what, do := UnlikeText(d.ID, d)
-			out.notice(DiskKey(d.ID)+"-class", do, "%s", what)
+			out.choice(DiskKey(d.ID)+"-class", do, "%s", what)
 		}
 	}
 	// One relabelled disk may concern every volume, so volumes with the same remedy share a note.
@@ -142,7 +142,7 @@ func (w *View) classNotices(out *Status) {
 		if len(others) > 0 {
 			what += "; likewise " + addresses(others)
 		}
-		out.notice(volumeKey(first.ID)+"-class", outsideAdvice(w.State, first, r.returns), "%s", what).alerts = true
+		out.notice(volumeKey(first.ID)+"-class", outsideAdvice(w.State, first, r.returns), "%s", what)
 	}
 }
 

@@ -207,7 +207,7 @@ func (s *Status) cloneProblems(state *membership.State) {
 		if len(likewise) > 0 {
 			what += "; likewise " + membership.ShortList(likewise)
 		}
-		s.notice("clone-parity", "flatten the clone ("+refusal.Command("volume", "flatten", weak[0].Address)+
+		s.choice("clone-parity", "flatten the clone ("+refusal.Command("volume", "flatten", weak[0].Address)+
 			"), or add parity to the parent (clade volume migrate --layout)", "%s", what)
 	}
 }

@@ -75,7 +75,7 @@ func (d *DiskStatus) smartProblem(s *Status) {
 			d.ID, d.location())
 	} else if n := d.Smart.NewDefects; n > 0 {
 		s.notice(DiskKey(d.ID)+"-defects", do, "disk %d (%s) has %s in its SMART data, and now counts %s",
-			d.ID, d.location(), count(n, "new defect"), cmp.Or(d.Smart.DefectsText(), "none")).alerts = true
+			d.ID, d.location(), count(n, "new defect"), cmp.Or(d.Smart.DefectsText(), "none"))
 	} else if wear := d.Smart.WearPercent; wear != nil && *wear >= wornPercent {
 		s.notice(DiskKey(d.ID)+"-worn", do, "disk %d (%s) has used %d%% of its rated write endurance",
 			d.ID, d.location(), *wear)

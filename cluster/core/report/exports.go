@@ -47,7 +47,7 @@ func (s *Status) receivingNotice(v *VolumeStatus) {
 			refusal.Command("volume", "create", v.Name, "--from", from+"@SNAPSHOT") + "; to abort it: " +
 			refusal.Command("volume", "delete", v.Address)
 	}
-	s.notice(volumeKey(v.ID)+"-receiving", do,
+	s.inform(volumeKey(v.ID)+"-receiving", do,
 		"volume %s (%s) is receiving a snapshot or a backup: hosts can neither read nor write it until the copy "+
 			"is complete", v.Address, v.Name)
 }

@@ -63,7 +63,7 @@ func noteSeparate(out *Status, g *api.Group, addresses []string) {
 		g.Name, membership.ShortList(addresses))
 	next := "where they are primary: " + replication.CommandLine("start", "", g.Name, "--to", "PEER")
 	g.Warnings = append(g.Warnings, "A "+what+". To change that, run "+next)
-	out.notice(fmt.Sprintf("group-%d-separate", g.ID), next, "a %s", what)
+	out.choice(fmt.Sprintf("group-%d-separate", g.ID), next, "a %s", what)
 }
 
 // noteUnfollowed warns of a group whose members still have separate replicas.
@@ -81,7 +81,7 @@ func noteUnfollowed(out *Status, g *api.Group, members []*api.Replication) {
 		"it: %s", g.Name, membership.ShortList(addresses))
 	next := LinkCommand(g.Replication, "sync")
 	g.Warnings = append(g.Warnings, "A "+what+". To wait for that: "+next)
-	out.notice(fmt.Sprintf("group-%d-joining", g.ID), "to wait for that: "+next, "a %s", what)
+	out.inform(fmt.Sprintf("group-%d-joining", g.ID), "to wait for that: "+next, "a %s", what)
 }
 
 // noteLeft explains an added member whose link has ended while those of its group continue.

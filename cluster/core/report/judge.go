@@ -75,7 +75,7 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 		out.upgradeNotice()
 	}
 	if s.Has(membership.CapKeys) && s.Open() {
-		out.notice("open", "create the first volume when all machines have joined; "+
+		out.inform("open", "create the first volume when all machines have joined; "+
 			"from then on a machine needs a token to join: clade node invite",
 			"any machine that reaches this cluster can join it until the first volume is created")
 	}

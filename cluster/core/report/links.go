@@ -62,7 +62,7 @@ func (w *View) addReplication(out *Status) {
 			out.notice(fmt.Sprintf("replication-lifetime-%d", v.ID),
 				"take points less often with clade replication set --every, or copy the data to a new volume",
 				"volume %s has snapshot numbers for only %d more recovery points, which last less than a year",
-				v.Address, l.owner.PointsLeft).alerts = true
+				v.Address, l.owner.PointsLeft)
 		}
 		l.peer.Volumes = append(l.peer.Volumes, v.Name)
 		if l.row.Replica && v.Replication.Role == api.RoleReplica && v.Space != nil {

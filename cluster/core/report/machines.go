@@ -108,7 +108,7 @@ func (s *Status) startAdvice(x *NodeStatus) string {
 // hides that risk.
 func (s *Status) machineNotices(state *membership.State) {
 	if len(s.Machines) == 2 && len(s.Nodes) > 2 {
-		s.notice("two-machines",
+		s.choice("two-machines",
 			"add a third machine, or a witness on one, which only votes and needs no disks: clade join --witness",
 			"the nodes run on two machines: if one with half of the votes or more fails, no volume is served")
 	}
@@ -126,12 +126,12 @@ func (s *Status) machineNotices(state *membership.State) {
 		}
 	}
 	if len(parting) > 0 {
-		s.notice("parting",
+		s.inform("parting",
 			"nothing; if this lasts, the disks that could take them lack free space, or migrations are paused",
 			"shards of %s are being moved apart", addresses(parting))
 	}
 	if all := slices.Concat(stops, weaker); len(s.Machines) == 1 && len(all) > 0 {
-		s.notice("one-machine",
+		s.choice("one-machine",
 			"nothing, for a trial. If these are several machines, write a name of its own into config.toml on each, "+
 				"as in machine = \"server1\", and restart the nodes. Otherwise add machines, then: "+
 				refusal.Command("volume", "domain", all[0].Address, "machine"),
@@ -141,12 +141,12 @@ func (s *Status) machineNotices(state *membership.State) {
 		return
 	}
 	if len(stops) > 0 {
-		s.notice("shards-on-one-machine", s.separationAdvice(state, stops),
+		s.choice("shards-on-one-machine", s.separationAdvice(state, stops),
 			"the failure of one machine would stop %s: machine %s has %d shards of an extent of %s",
 			addresses(stops), stops[0].Crowded.Machine, stops[0].Crowded.Shards, stops[0].Address)
 	}
 	if len(weaker) > 0 {
-		s.notice("shards-share-machines", s.separationAdvice(state, weaker),
+		s.choice("shards-share-machines", s.separationAdvice(state, weaker),
 			"fewer machines than nodes may fail simultaneously for %s: machine %s has %d shards of an extent of %s",
 			addresses(weaker), weaker[0].Crowded.Machine, weaker[0].Crowded.Shards, weaker[0].Address)
 	}
@@ -162,7 +162,7 @@ func (s *Status) unnamedNotices(state *membership.State) {
 			o := &state.Nodes[k]
 			do := fmt.Sprintf("if it is the same, write machine = %q into its config.toml, otherwise another name; "+
 				"then restart it", o.Machine.Name)
-			s.notice("unnamed-"+n.Name, do, "node %s has the host name of %s, but counts as another machine than %s",
+			s.choice("unnamed-"+n.Name, do, "node %s has the host name of %s, but counts as another machine than %s",
 				n.Name, o.Name, o.Machine.Name)
 		}
 	}

@@ -68,16 +68,16 @@ func (f *initiatorFindings) reportLogins(s *Status, h *HostStatus, names map[str
 			"on the host, unmount each volume, and run: "+
 				refusal.Command("host", "connect", volumes[0], "--transport", "nvme"),
 			"host %s has no working device for %s: it is still connected to an attachment that has ended",
-			h.Name, listVolumes(volumes, names))
+			h.Name, listVolumes(volumes, names)).after(passingNs)
 	}
 	revoke := refusal.Command("host", "revoke-key", h.Name)
 	if volumes := f.oldKey; len(volumes) > 0 {
 		s.notice("host-"+h.Name+"-old-key",
 			"on the host, install the new key as /etc/nvme/hostkey, and run: "+
 				refusal.Command("host", "connect", volumes[0], "--transport", "nvme"),
-			"host %s still uses an old key for %s", h.Name, listVolumes(volumes, names))
+			"host %s still uses an old key for %s", h.Name, listVolumes(volumes, names)).after(24 * hourNs)
 	} else if h.OldKeys > 0 {
-		s.notice("host-"+h.Name+"-old-key", "once the host has its new key: "+revoke,
+		s.choice("host-"+h.Name+"-old-key", "once the host has its new key: "+revoke,
 			"an old key of host %s is still valid", h.Name)
 	}
 }
@@ -91,11 +91,11 @@ func (f *initiatorFindings) reportSetups(s *Status, host string, names map[strin
 				"the clone now, and check the file systems. Then give the clone its own /etc/nvme/hostnqn and "+
 				"/etc/nvme/hostid, and register it: "+refusal.Command("host", "add", "NAME", "--nqn", "NQN"),
 			"host %s is connected to %s from %s; if one is a cloned machine, they overwrite each other's data",
-			host, listVolumes(volumes, names), strings.Join(f.sources, " and ")).alerts = true
+			host, listVolumes(volumes, names), strings.Join(f.sources, " and "))
 	}
 	if volumes := f.readOnly; len(volumes) > 0 {
 		s.notice("host-"+host+"-read-only", "use an initiator with NVMe multipath and ANA, such as Linux's",
 			"host %s cannot write to %s: its initiator does not accept ANA change notices",
-			host, listVolumes(volumes, names)).alerts = true
+			host, listVolumes(volumes, names))
 	}
 }

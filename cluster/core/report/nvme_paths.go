@@ -80,7 +80,7 @@ func (w *View) nvmeProblems(out *Status, due PathDeadlines) {
 			"only node %s listens for NVMe/TCP: if it fails, NVMe hosts cannot use %s", listeners[0].Name,
 			listVolumes(attached, names))
 	} else if len(unreachable) > 0 {
-		out.notice("nvme-missing-listener", "there, "+listenAdvice,
+		out.choice("nvme-missing-listener", "there, "+listenAdvice,
 			"%s cannot serve volumes without a SAN or an NVMe/TCP listener", nodeNames(unreachable))
 	}
 	for _, key := range slices.Sorted(maps.Keys(gaps)) {
@@ -188,12 +188,15 @@ func (s *Status) gapProblem(key string, gap *pathGap, volumes string) {
 		s.add(key, do, "host %s cannot use %s: it has no path to the owner", gap.host, volumes).urgent()
 	case gapSingle:
 		p := s.add(key, do, "host %s has a single path to %s, so it cannot fail over: it is not connected to %s",
-			gap.host, volumes, nodes)
+			gap.host, volumes, nodes).after(minuteNs)
 		if !slices.ContainsFunc(gap.nodes, func(n *NodeStatus) bool { return n.State == "up" }) {
 			p.Cause = nodeKey(gap.nodes[0])
 			p.Do = "start " + nodes
 		}
 	default:
-		s.notice(key, do, "host %s has no path to %s through %s", gap.host, volumes, nodes)
+		p := s.notice(key, do, "host %s has no path to %s through %s", gap.host, volumes, nodes).after(passingNs)
+		if !slices.ContainsFunc(gap.nodes, func(n *NodeStatus) bool { return n.State == "up" }) {
+			p.Cause = nodeKey(gap.nodes[0])
+		}
 	}
 }

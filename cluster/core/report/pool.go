@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 	"math"
-	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -200,20 +199,7 @@ func (s *Status) poolProblems() {
 	sweepNotices(s)
 }
 
-// Alerts returns what an operator is notified of: all problems, and the notes that a volume's space
-// runs short.
-func (s *Status) Alerts() []Problem {
-	out := slices.Clone(s.Problems)
-	for _, p := range s.Notices {
-		if p.alerts {
-			out = append(out, p)
-		}
-	}
-	return out
-}
-
-// alertOnce merges several notices of one kind into the first, which then names the others, and
-// counts it among the alerts.
+// alertOnce merges several notices of one kind into the first, which then names the others.
 func (s *Status) alertOnce(all []Problem) {
 	if len(all) == 0 {
 		return
@@ -226,7 +212,7 @@ func (s *Status) alertOnce(all []Problem) {
 	if len(others) > 0 {
 		what += "; likewise " + listVolumes(others, namesByAddress(s.Volumes))
 	}
-	s.notice(all[0].Key, all[0].Do, "%s", what).alerts = true
+	s.notice(all[0].Key, all[0].Do, "%s", what)
 }
 
 // relief says what becomes of scheduled snapshots when the space is used up.

@@ -21,7 +21,8 @@ type Problem struct {
 	Name  string `json:"name,omitempty"`  // of the volume with the address Of
 	Cause string `json:"cause,omitempty"` // key of the problem that explains this one; empty: none does
 
-	alerts   bool   // a notice that is sent to operators as problems are
+	Alerting
+
 	deadPath bool   // a SAN path is down
 	replayed int    // progress of a disk's journal replay, in percent; 0: none
 	fallback string // the end of Do, which still applies if the problem is listed under its cause
@@ -44,6 +45,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.violationProblems(out)
 	w.logWrites(out)
 	w.nodeProblems(out)
+	w.markPlannedStops(out)
 	w.dataDirProblems(out)
 	w.bottlenecks(out)
 	w.strainProblems(out, w.linkProblems(out))
@@ -60,6 +62,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	out.replicationProblems()
 	groupProblems(w, out)
 	backupProblems(w, out)
+	w.overdueNotices(out)
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)
@@ -105,12 +108,6 @@ func worse(a, b *Problem) int {
 func (s *Status) add(key, do, f string, a ...any) *Problem {
 	s.Problems = append(s.Problems, Problem{Key: key, What: fmt.Sprintf(f, a...), Do: do})
 	return &s.Problems[len(s.Problems)-1]
-}
-
-// notice is like add, but reports a weakness that an operator chose: the cluster stays HEALTHY.
-func (s *Status) notice(key, do, f string, a ...any) *Problem {
-	s.Notices = append(s.Notices, Problem{Key: key, What: fmt.Sprintf(f, a...), Do: do})
-	return &s.Notices[len(s.Notices)-1]
 }
 
 // urgent marks a problem to be shown first.

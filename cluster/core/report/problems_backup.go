@@ -54,10 +54,11 @@ func seriesProblems(out *Status, x *api.BackupSeries, id, subject string, nowMs 
 			subject, x.Repository, BackupText(&known, nowMs)).among("backups to "+x.Repository+" are overdue", name)
 	case x.Error != "" && x.Paused == "" && x.Keep != api.BackupKeep{}:
 		out.notice("backup-failing-"+key, do, "the backup of %s to repository %s is failing: %s",
-			subject, x.Repository, x.Error).among("backups to "+x.Repository+" are failing", name)
+			subject, x.Repository, x.Error).after(passingNs).among("backups to "+x.Repository+" are failing", name)
 	case x.Running != nil && x.Running.Waiting != "":
 		out.notice("backup-waiting-"+key, do, "the backup of %s to repository %s is waiting: %s",
-			subject, x.Repository, x.Running.Waiting).among("backups to "+x.Repository+" are waiting", name)
+			subject, x.Repository, x.Running.Waiting).
+			after(hourNs).among("backups to "+x.Repository+" are waiting", name)
 	}
 	verificationProblems(out, x, key, subject)
 }
@@ -95,7 +96,7 @@ func repositoryNotices(w *View, out *Status, name string) {
 	for _, x := range slices.CompactFunc(checks, sameNode) {
 		out.notice("backup-agent-"+x.Node+"-"+name, "correct that, then: "+
 			refusal.Command("backup", "repository", "check", name),
-			"the backup agent of node %s cannot use repository %s: %s", x.Node, name, x.Error).
+			"the backup agent of node %s cannot use repository %s: %s", x.Node, name, x.Error).after(passingNs).
 			among("backup agents cannot use repository "+name, x.Node)
 	}
 	neglected := func(x *membership.Series) bool {

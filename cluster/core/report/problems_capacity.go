@@ -48,7 +48,7 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 	what := fmt.Sprintf("%s is nearly full: %d %% of its capacity is allocated, and %s is free", subject,
 		100*usedMiB/allMiB, humanize.IBytes(c.FreeBytes))
 	if c.Overcommit <= overcommitMax {
-		s.notice(key, do, "%s", what).alerts = true
+		s.notice(key, do, "%s", what)
 		return
 	}
 	s.add(key, do, "%s; it is overcommitted %.2fx, so writes to thin volumes will run out of space",

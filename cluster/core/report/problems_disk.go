@@ -84,7 +84,7 @@ func (w *View) openingProblem(out *Status, d *DiskStatus) {
 		replayed = note.Replayed
 		what += fmt.Sprintf(": journal replay is at %d %%", replayed)
 	}
-	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).
+	out.add(DiskKey(d.ID), "nothing: volumes use the disk as soon as it is open", "%s", what).after(passingNs).
 		among("disks are being opened", fmt.Sprint(d.ID)).replayed = replayed
 }
 
@@ -224,7 +224,7 @@ func (s *Status) enlarged(d *DiskStatus, x *wire.DiskNote) {
 	do := fmt.Sprintf("on node %s, migrate its data online to a new, larger device: clade disk replace %d PATH; "+
 		"or, if the other disks have enough free space: clade disk evacuate %d, then clade disk remove %d, then %s",
 		d.NodeName, d.ID, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
-	s.notice(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
+	s.inform(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
 		d.ID, d.location(), humanize.IBytes(x.Space.UnusedMiB<<20))
 }
 
@@ -297,7 +297,7 @@ func (w *View) spareProblem(out *Status, d *DiskStatus) {
 	if spare == 0 || plan.AwaitsRack(w.State, w.State.Disk(d.ID)) {
 		return
 	}
-	out.notice(fmt.Sprintf("spare-%d", d.ID),
+	out.inform(fmt.Sprintf("spare-%d", d.ID),
 		fmt.Sprintf("replace it with an empty disk, on a node that has no other shards of these volumes: "+
 			"clade disk replace %d PATH", d.ID),
 		"the spare disk %d cannot replace disk %d (%s): %v", spare, d.ID, d.location(), why)

@@ -116,12 +116,13 @@ func (w *View) linksWith(out *Status, all []*NodeStatus, fault *linkFault) (key 
 		key, between = nodeKey(common)+"-"+fault.name, fmt.Sprintf("between node %s and the others", common.Name)
 	}
 	what, do, bad := fault.tell(said, between)
+	var quiet Quiet
 	if fault.name == "pace" && !slices.ContainsFunc(links, func(l badLink) bool { return l.a.Rack == l.b.Rack }) {
-		bad = false // the network between racks is often slower than within one, by design
+		bad, quiet = false, QuietChoice // the network between racks is often slower than within one, by design
 	}
 	hurt := slices.ContainsFunc(at, func(x *NodeStatus) bool { return w.heard(x.ID).Waited >= strainTimes })
 	if !bad && !hurt {
-		out.notice(key, do, "%s", what)
+		out.notice(key, do, "%s", what).after(hourNs).quiet(quiet)
 		return "", nil
 	}
 	out.add(key, do, "%s", what)

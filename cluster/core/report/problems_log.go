@@ -53,7 +53,8 @@ func (w *View) logWrites(out *Status) {
 	}
 	if len(slow) > 0 && out.Leader != 0 {
 		p := out.notice("slow-logs", slowLogAdvice,
-			"slow system disks delay failovers and commands: a write to the Raft log takes %s", enumerate(slow))
+			"slow system disks delay failovers and commands: a write to the Raft log takes %s", enumerate(slow)).
+			after(hourNs)
 		out.Bottlenecks = append(out.Bottlenecks, Bottleneck{Resource: ResourceLog, What: p.What})
 	}
 }

@@ -93,7 +93,7 @@ func (s *Status) wouldRebalance(schedule *plan.Schedule) *plan.Schedule {
 	if s.Moving.Held {
 		held = ", but has been suspended since a class or a rack changed"
 	}
-	s.notice("spread", "to see which volumes would move: clade rebalance on --dry-run; to leave them where they "+
+	s.inform("spread", "to see which volumes would move: clade rebalance on --dry-run; to leave them where they "+
 		"are: clade rebalance off",
 		"some disks are much fuller than others: rebalancing would move %s to the emptier ones%s",
 		mibText(mib), held)
@@ -115,7 +115,7 @@ func (w *View) moveProblems(out *Status) {
 		out.add("moves-stopped", "clade migration resume",
 			"all migrations are paused, so the shards of a lost disk are not rebuilt, and volumes stay degraded")
 	case s.Moving.Stopped:
-		out.notice("moves-stopped", "clade migration resume", "all migrations are paused: no disk is evacuated, and "+
+		out.choice("moves-stopped", "clade migration resume", "all migrations are paused: no disk is evacuated, and "+
 			"the shards of a lost one would not be rebuilt on others")
 	}
 	w.emptyDisks(out)
@@ -155,7 +155,7 @@ func (w *View) emptyDisks(out *Status) {
 			out.Problems[k].Do = fmt.Sprintf("its shards have moved to other disks, so it is not needed: "+
 				"clade disk remove %d", d.ID)
 		} else if row.Evacuating {
-			out.notice(fmt.Sprintf("empty-%d", d.ID),
+			out.inform(fmt.Sprintf("empty-%d", d.ID),
 				fmt.Sprintf("first: clade disk remove %d. To use it again: clade disk evacuate %d --undo", d.ID, d.ID),
 				"disk %d (%s on %s%s) is empty and can be pulled out", d.ID, d.Label, d.NodeName, d.serialText())
 		}
@@ -169,13 +169,13 @@ func (w *View) emptyDisks(out *Status) {
 		case g.Shared && s.NodeNamed(g.Node) == nil:
 			do := "if it was an additional node there: " +
 				refusal.Shell("systemctl", "disable", "--now", "clade@"+g.Node) + "; the first node has the unit clade"
-			out.notice("retired-"+g.Node, do,
+			out.inform("retired-"+g.Node, do,
 				"node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
 		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
-			out.notice("retired-"+g.Node, "on that machine: systemctl disable --now clade",
+			out.inform("retired-"+g.Node, "on that machine: systemctl disable --now clade",
 				"node %s has retired, and can be switched off", g.Node)
 		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:
-			out.notice(fmt.Sprintf("empty-%d", g.Disk), "",
+			out.inform(fmt.Sprintf("empty-%d", g.Disk), "",
 				"disk %d (%s on %s) is empty and can be pulled out: another one has replaced it",
 				g.Disk, path, g.Node)
 		}
@@ -203,7 +203,7 @@ func (w *View) rebuildNotices(out *Status) {
 	}
 	hasExtraDisks := widest > 0 && working == len(out.Disks) && working > widest
 	if hasExtraDisks && s.Moving.Rebalance && free-largest.FreeMiB < largest.UsedMiB {
-		out.notice("heal-room", "add a disk, or keep an empty one available for clade disk replace",
+		out.choice("heal-room", "add a disk, or keep an empty one available for clade disk replace",
 			"there is too little free space to rebuild disk %d if it fails: it holds %s, the other disks have %s free",
 			largest.ID, mibText(largest.UsedMiB), mibText(free-largest.FreeMiB))
 	}

@@ -28,7 +28,7 @@ func (w *View) nodeProblems(out *Status) {
 	moved := out.Leader == 0 && w.leaderProblems(out)
 	if count := membership.AwaitedNodes(w.State); count > 0 {
 		out.add("awaited-nodes", "start all machines that --peers lists; their logs say what they wait for",
-			"the cluster still waits for %d of its machines, so volumes have no default layout", count)
+			"the cluster still waits for %d of its machines, so volumes have no default layout", count).after(RebootNs)
 	}
 	out.quorumNotices()
 	out.addressProblems()
@@ -38,7 +38,7 @@ func (w *View) nodeProblems(out *Status) {
 		case x.State == "up":
 		case w.replaced(x):
 			out.add(nodeKey(x), "nothing: it is removed as soon as its successor runs and votes",
-				"node %s was replaced, and has yet to leave the cluster", x.Name)
+				"node %s was replaced, and has yet to leave the cluster", x.Name).after(RebootNs)
 		case x.ID != out.Self && moved:
 			out.add(nodeKey(x), "start it, unless it runs at another address", "node %s does not answer at %s", x.Name,
 				x.Addr)
@@ -148,7 +148,7 @@ func peersLine(s *Status) string {
 // quorumNotices reports a quorum that tolerates no loss; only another node helps.
 func (s *Status) quorumNotices() {
 	if len(s.Nodes) == 2 {
-		s.notice("two-nodes", "add a third node, or a witness, which only votes and needs no disks: "+
+		s.choice("two-nodes", "add a third node, or a witness, which only votes and needs no disks: "+
 			"clade join --witness",
 			"of two nodes both must be up: if either fails, no volume is served")
 	}
@@ -173,11 +173,11 @@ func (s *Status) drainProblem(x *NodeStatus) {
 		s.add(key, "if this lasts, no other node can take them: "+
 			"start one that has a SAN interface or NVMe/TCP paths from their hosts, "+
 			"or undo another drain: clade drain NODE --undo",
-			"node %s is leaving, and still serves %d volumes", x.Name, x.Owns)
+			"node %s is leaving, and still serves %d volumes", x.Name, x.Owns).after(RebootNs)
 	case x.Leaving:
-		s.add(key, "nothing: it is removed as soon as the voters agree", "node %s is leaving", x.Name)
+		s.add(key, "nothing: it is removed as soon as the voters agree", "node %s is leaving", x.Name).after(RebootNs)
 	default:
 		s.add(key, refusal.Command("drain", "--undo", x.Name)+" when the work is done",
-			"node %s is draining", x.Name)
+			"node %s is draining", x.Name).quiet(QuietChoice)
 	}
 }

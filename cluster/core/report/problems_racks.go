@@ -36,7 +36,7 @@ func (r rackReport) missingRackNotices() {
 		if n := &r.state.Nodes[i]; n.NeedsRack && !n.Leaving && !n.Retires {
 			r.out.notice(NodeKey(n.ID)+"-rack", "name its rack (so far: "+strings.Join(r.out.Racks.Names(), ", ")+
 				"): "+refusal.Command("node", "set", n.Name, "--rack", "NAME"),
-				"node %s has no rack, so its disks get no shards", n.Name).alerts = true
+				"node %s has no rack, so its disks get no shards", n.Name)
 		}
 	}
 }

@@ -71,7 +71,7 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	first := waiting[0]
 	if !t.outcome.Possible {
 		blocked := listVolumes(t.outcome.Volumes, namesByAddress(out.Volumes))
-		out.notice("rebuild-blocked", fmt.Sprintf("bring %s back, or replace what is lost permanently: %s",
+		out.inform("rebuild-blocked", fmt.Sprintf("bring %s back, or replace what is lost permanently: %s",
 			waiting.Text(), refusal.Command("disk", "replace", first, "PATH")),
 			"%s cannot be rebuilt on the other disks; %s", blocked, t.outcome.Reason)
 	}
@@ -86,14 +86,14 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	leftNs := delayNs - (nowNs - t.sinceNs[first])
 	switch {
 	case delayNs == 0:
-		out.notice("rebuild", do, "%s does not start automatically, because spare is off in config.toml", what)
+		out.inform("rebuild", do, "%s does not start automatically, because spare is off in config.toml", what)
 	case len(plan.TooManyLost(s)) > 0 && !hasSpare(out, s, first):
-		out.notice("unhealed", do, "%s does not start automatically, because more than a quarter of all disks "+
+		out.inform("unhealed", do, "%s does not start automatically, because more than a quarter of all disks "+
 			"are lost", what)
 	case leftNs <= 0:
-		out.notice("rebuild", do, "%s is about to start", what)
+		out.inform("rebuild", do, "%s is about to start", what)
 	default:
-		out.notice("rebuild", do, "%s starts automatically in %s, unless the disk is back by then", what, About(leftNs))
+		out.inform("rebuild", do, "%s starts automatically in %s, unless the disk is back by then", what, About(leftNs))
 	}
 }
 

@@ -78,7 +78,7 @@ func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 					"though others do", x.Name, p), at)
 		}
 		if path.Promiscuous {
-			s.notice(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p),
+			s.inform(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p),
 				"nothing; if its CPUs are busy, use another network card, or volumes with fewer MACs",
 				"node %s: the interface of SAN path %d dropped frames to volumes, "+
 					"so it receives all frames now (promiscuous mode)", x.Name, p)

@@ -60,7 +60,7 @@ func (w *View) settingNotices(out *Status) {
 		if name == "spare" {
 			section = ""
 		}
-		out.notice("setting-"+name, fmt.Sprintf("write the same value of %s into %sconfig.toml of each node, "+
+		out.choice("setting-"+name, fmt.Sprintf("write the same value of %s into %sconfig.toml of each node, "+
 			"and restart the changed nodes one at a time: systemctl restart clade", name, section),
 			"the setting %s differs: %s; %s", name, strings.Join(parts, ", "), k.since)
 	}

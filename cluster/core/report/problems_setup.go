@@ -19,7 +19,7 @@ func (w *View) setupNotices(out *Status) {
 		if lost := w.State.Node(x.ID).LostDuties &^ said.Duties; lost != 0 {
 			out.notice(nodeKey(x)+"-duties", "set each key in the node's config.toml, and restart the node; "+
 				`to do without one, set it to ""`, "node %s has lost these settings with its data directory: %s",
-				x.Name, enumerate(lost.Keys())).alerts = true
+				x.Name, enumerate(lost.Keys()))
 		}
 		for _, notice := range said.Notices {
 			if reporters[notice] == nil {

@@ -73,7 +73,8 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		s.add(key, do, "volume %s (%s) is suspended: %s", v.Address, v.Name, v.Suspended).OrIf(force).
 			urgent().among("volumes are suspended ("+v.Suspended+")", v.Address)
 	case "degraded":
-		do := "nothing: it resyncs automatically"
+		const automatic = "nothing: it resyncs automatically"
+		do := automatic
 		if len(v.Resync) == 0 && !s.allUsable(v.Stale) {
 			// A stale disk that works, such as one that replaced a lost one, will be filled soon.
 			do = "bring back the disk or its node; the resync then starts automatically"
@@ -85,11 +86,15 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		if d := s.orphanHolder(v.ID, v.Stale); d != 0 {
 			do = orphanHolderText(d)
 		}
+		var patienceNs int64
+		if do == automatic { // as after every restart
+			patienceNs = hourNs
+		}
 		kind := "volumes are degraded, with no redundancy left"
 		if v.Tolerates > 0 {
 			kind = "volumes are degraded, and tolerate only " + count(uint64(v.Tolerates), "more disk failure")
 		}
-		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).among(kind, v.Address)
+		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).after(patienceNs).among(kind, v.Address)
 	}
 }
 

@@ -215,7 +215,7 @@ func (r rackReport) twoRacksNotice() {
 	r.out.Notices = slices.DeleteFunc(r.out.Notices, func(p Problem) bool { // they advise the same
 		return p.Key == "two-nodes" || p.Key == "two-machines"
 	})
-	r.out.notice("two-racks",
+	r.out.choice("two-racks",
 		"add a witness in a third place, which only votes and needs no disks: clade join --witness --rack NAME",
 		"there are only two racks: if %s fails, the cluster has no quorum, and no volume is served",
 		strings.Join(needed, " or "))
@@ -243,12 +243,12 @@ func (r rackReport) shardNotices() {
 	}
 	if len(stops) > 0 {
 		do, _ := r.spreadAdvice(space, stops)
-		r.out.notice("shards-in-one-rack", do,
+		r.out.choice("shards-in-one-rack", do,
 			"the failure of one rack would stop %s: rack %s", addresses(stops), example(stops[0]))
 	}
 	if len(uneven) > 0 {
 		do, _ := r.spreadAdvice(space, uneven)
-		r.out.notice("shards-share-racks", do,
+		r.out.choice("shards-share-racks", do,
 			"the shards of %s could be spread over more racks: rack %s", addresses(uneven), example(uneven[0]))
 	}
 }

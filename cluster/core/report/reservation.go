@@ -49,7 +49,7 @@ func (s *Status) reservationNotice(v *VolumeStatus) {
 		"preempt the reservation from a host, or let all attached hosts write: "+
 			refusal.Command("volume", "clear-reservation", v.Address, "--force"),
 		"no host can write to %s: the NVMe reservation of a detached host excludes %s",
-		v.Address, strings.Join(r.Fenced, ", ")).alerts = true
+		v.Address, strings.Join(r.Fenced, ", "))
 }
 
 func excludedNVMeAdvice(v *VolumeStatus) string {

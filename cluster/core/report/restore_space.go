@@ -35,7 +35,7 @@ func (s *Status) restoreSpaceNotice() {
 	// Thin volumes also need space for their block maps, and allocate ahead.
 	need += need / 10
 	if len(clones) > 0 && s.Capacity != nil && need > s.Capacity.UsableBytes {
-		s.notice("backup-restore-space", "plan for more disks at the recovery site, or back up fewer clones",
+		s.choice("backup-restore-space", "plan for more disks at the recovery site, or back up fewer clones",
 			"a restore of this site may not fit its disks: it needs up to %s, and %s is usable, because "+
 				"clones are restored as full copies (%s)",
 			humanize.IBytes(need), humanize.IBytes(s.Capacity.UsableBytes), membership.ShortList(clones))

@@ -143,7 +143,7 @@ func (c Conflicts) problems(s *membership.State, out *Status) {
 			fewSlots)
 	}
 	if open > membership.SlotsPerShelf && out.HasSAN() {
-		out.notice("open-volumes", "attach each volume to the hosts that use it: clade volume attach VOLUME HOST; "+
+		out.choice("open-volumes", "attach each volume to the hosts that use it: clade volume attach VOLUME HOST; "+
 			"for new volumes: clade volume default-access nobody",
 			"%d volumes are open to all hosts: every Linux host creates a device for each, which slows all its AoE I/O",
 			open)

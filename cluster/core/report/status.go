@@ -41,7 +41,7 @@ type Status struct {
 	NewestSlot  membership.Slot `json:"newest_slot,omitempty"` // see membership.Shelves.Newest
 
 	Problems []Problem `json:"problems"` // each breaks HEALTHY
-	// Lasting weaknesses that an operator chose: shown, but HEALTHY.
+	// Weaknesses and failures that leave the cluster HEALTHY: see Alerting.
 	Notices []Problem `json:"notices"`
 	Stats   Stats     `json:"stats"`
 

@@ -17,6 +17,7 @@ type Strain struct {
 	waited []int64         // ends of the intervals in which requests waited for a second or longer
 	starve []int64         // ends of the intervals in which the node sent too few heartbeats
 	starts []int64         // when its terms began
+	plans  []int64         // those of them that followed a planned stop
 	lapses []int64         // when a process of the node was seen to have outlived its lease term
 	boots  []int64         // when a new process of the node was seen
 	beats  int             // number of heartbeats a second between the last two loads of that kind
@@ -115,9 +116,17 @@ func moved(was, is *wire.Heartbeat) bool {
 }
 
 // Started notes that a process of the node has got a term.
-func (s *Strain) Started(nowNs int64) {
-	s.starts = append(slices.DeleteFunc(s.starts, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
+func (s *Strain) Started(nowNs int64) { s.starts = appendRecent(s.starts, nowNs) }
+
+// StartPlanned notes, after Started, that the node was drained: it had been stopped on purpose.
+func (s *Strain) StartPlanned(nowNs int64) { s.plans = appendRecent(s.plans, nowNs) }
+
+func appendRecent(times []int64, nowNs int64) []int64 {
+	return append(slices.DeleteFunc(times, func(at int64) bool { return nowNs-at > restartsNs }), nowNs)
 }
+
+// PlannedStarts returns how many of the recent Starts were planned.
+func (s *Strain) PlannedStarts(nowNs int64) int { return countRecent(s.plans, nowNs, restartsNs) }
 
 // Lapses returns how many of the recent Starts followed a lost lease, and not a restart.
 func (s *Strain) Lapses(nowNs int64) int { return countRecent(s.lapses, nowNs, restartsNs) }
@@ -158,22 +167,26 @@ func (w *View) strainProblems(out *Status, links map[raid.NodeID]string) {
 		}
 		if h.Starts >= strainTimes {
 			what, do := termsText(h)
-			out.notice(nodeKey(x)+"-restarts", do, "node %s %s in the last ten minutes", x.Name, what)
+			say := out.notice
+			if h.Starts-h.PlannedStarts < strainTimes {
+				say = out.choice
+			}
+			say(nodeKey(x)+"-restarts", do, "node %s %s in the last ten minutes", x.Name, what).Cause = nodeKey(x)
 		}
 		if x.State != "up" {
 			continue
 		}
 		starved := h.Starved >= strainTimes
 		if starved {
-			say := out.notice
+			say, patienceNs := out.notice, passingNs
 			if h.Waited >= strainTimes {
-				say = out.add
+				say, patienceNs = out.add, 0
 			}
 			p := say(nodeKey(x)+"-starved",
 				"see what else uses its CPUs (top), and in a virtual machine, how much time its hypervisor gives it"+
 					w.drainAdvice(x, "to take its volumes from it"),
 				"node %s gets too little CPU time: it wakes up %d times a second instead of %d", x.Name, h.Beats,
-				w.BeatsPerSecond)
+				w.BeatsPerSecond).after(patienceNs)
 			out.Bottlenecks = append(out.Bottlenecks, Bottleneck{Resource: ResourceCPU, What: p.What})
 		}
 		if h.Waited >= strainTimes && !starved && !w.saturationExplains(out, h) {

@@ -116,9 +116,9 @@ func sweepNotices(s *Status) {
 		case x.slow && slices.ContainsFunc(s.Volumes, x.tooLateFor):
 			s.notice(key+"-shrink-late", "add disks (clade disk add), or free other space (clade df)",
 				"volume %s (%s) %s; other volumes may run out of space first",
-				v.Address, v.Name, x.Text()).alerts = true
+				v.Address, v.Name, x.Text())
 		case x.slow:
-			s.notice(key+"-shrink", "follow it with: clade df", "volume %s (%s) %s", v.Address, v.Name, x.Text())
+			s.inform(key+"-shrink", "follow it with: clade df", "volume %s (%s) %s", v.Address, v.Name, x.Text())
 		}
 	}
 }

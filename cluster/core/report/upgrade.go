@@ -24,11 +24,11 @@ func (s *Status) upgradeNotice() {
 		return
 	}
 	if behind := s.Behind(); len(behind) > 0 {
-		s.notice("upgrade", "upgrade these nodes, one after the other; see: clade upgrade status",
+		s.inform("upgrade", "upgrade these nodes, one after the other; see: clade upgrade status",
 			"an upgrade is in progress; nodes with the previous release: %s",
 			strings.Join(behind, ", "))
 		return
 	}
-	s.notice("upgrade", "clade upgrade finish", "all nodes run the new release, but its new features stay off until "+
+	s.choice("upgrade", "clade upgrade finish", "all nodes run the new release, but its new features stay off until "+
 		"the upgrade is finished; until then nodes can be downgraded")
 }

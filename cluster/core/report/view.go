@@ -62,7 +62,7 @@ type Heard struct {
 	Load, LoadBefore *wire.Load // its last two; nil: none came
 
 	Waited, Starved, Starts, Lapses int // see Strain
-	Restarts                        int // see Strain
+	Restarts, PlannedStarts         int // see Strain
 	Beats                           int // heartbeats a second while it is starved
 	Overload
 

@@ -147,6 +147,8 @@ type PoolReport struct {
 	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
 	Full      bool     `json:",omitempty"` // writes that need space wait, or fail
 
+	ScheduleError string `json:",omitempty"` // why a scheduled snapshot is due, but is not taken
+
 	Replication *replication.Report `json:",omitempty"` // nil: it is neither a primary nor a replica
 	Promoted    bool                `json:",omitempty"` // it has ever been promoted
 

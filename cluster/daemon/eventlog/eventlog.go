@@ -48,6 +48,8 @@ type Log struct {
 	wg      sync.WaitGroup
 	loaded  chan struct{} // closed when the files have been read
 
+	storeErr atomic.Pointer[error]
+
 	// The core takes queueMu, so nothing slow may happen while it is held.
 	queueMu sync.Mutex
 	queue   []api.Event

@@ -64,6 +64,7 @@ func (l *Log) store() {
 			l.opt.Log.Warn("events cannot be stored; they are kept in memory and on the other nodes", "err", err)
 		}
 		failing = err != nil
+		l.storeErr.Store(&err)
 		switch {
 		case !open:
 			return
@@ -194,4 +195,12 @@ func (f *file) write(path string, text []byte) error {
 		return nil
 	}
 	return device.SyncDir(f.opt.Dir)
+}
+
+// StoreError returns why the last write to the files has failed, or nil.
+func (l *Log) StoreError() error {
+	if err := l.storeErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }

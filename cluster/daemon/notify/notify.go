@@ -1,202 +1,229 @@
-// Package notify runs the command in the key notify of config.toml when a lasting problem begins or
-// ends. Every node watches the cluster's problems, but only one of them reports each.
+// Package notify sends the cluster's alerts: to a webhook, by mail, and through the command in the
+// key notify of config.toml. Package alerts decides what is sent, and by which node. This package
+// gives it a clock, files and connections.
+//
+// notify.go has the loop, peers.go the requests between nodes, and files.go what outlasts a
+// restart. The other files each have one kind of target.
 package notify
 
 import (
-	"bytes"
 	"context"
+	"encoding/json"
 	"log/slog"
-	"maps"
-	"os"
-	"os/exec"
 	"slices"
-	"strconv"
+	"strings"
+	"sync"
 	"time"
 
-	"clade/aoe/link"
+	"clade/cluster/api"
+	"clade/cluster/core/alerts"
 	"clade/cluster/core/report"
+	"clade/cluster/local/clock"
+	"clade/membership"
 	"clade/raid"
 )
 
 const (
-	notifyEvery   = time.Second
-	notifySettle  = 10 * time.Second // a takeover or restart ends within this time, and causes no notification
-	notifyTimeout = time.Minute      // for one run of the command
-	notifyOutput  = 2 << 10          // how many bytes of its output are logged
+	stepEvery = time.Second
+	// sendTimeout limits one attempt to reach a webhook or a mail server.
+	sendTimeout = 20 * time.Second
 )
 
-// notification says that a problem has begun or ended, with all that follows from it.
-type notification struct {
-	report.Problem // What and Do speak of all
-	ended          bool
-	sinceNs        int64 // when it began
+// Look is what the node knows of its cluster.
+type Look struct {
+	Status  *report.Status
+	Own     []report.Problem // problems and notices that only this node knows
+	WallMs  int64            // the cluster's time
+	Targets membership.AlertTargets
 }
 
-// notifier decides which problems to report to the operator. Every node runs one and sees nearly the same problems. Only the node that speaks for the
-// cluster reports them, so each is reported once, even if another node takes that over.
-//
-// A cause is reported together with its effects. An effect that comes later is reported by itself only if it is urgent, or if it outlasts the cause.
-type notifier struct {
-	known map[string]*knownProblem // by key
-	open  map[string]notification  // those that have begun and not ended, by key
-}
-
-type knownProblem struct {
-	report.Problem
-	beganNs, seenNs int64
-	dueNs           int64  // since when it is urgent or not, and explained or not, as it is now
-	explained       bool   // by another problem
-	in              string // key of the notification that tells of it; empty: none does
-	follows         bool   // there it is an effect
-}
-
-// step takes the present problems and returns those that have begun or ended, once that has lasted long enough.
-func (n *notifier) step(nowNs int64, problems []report.Problem) (out []notification) {
-	if n.known == nil {
-		n.known, n.open = map[string]*knownProblem{}, map[string]notification{}
-	}
-	for _, p := range problems {
-		k := n.known[p.Key]
-		if k == nil {
-			k = &knownProblem{beganNs: nowNs, dueNs: nowNs}
-			n.known[p.Key] = k
-		}
-		if p.Urgent && !k.Urgent {
-			k.dueNs, k.in = nowNs, ""
-		}
-		k.Problem, k.seenNs = p, nowNs
-	}
-	maps.DeleteFunc(n.known, func(_ string, k *knownProblem) bool {
-		gone := nowNs - k.seenNs
-		return (gone > 0 && k.in == "") || gone >= int64(notifySettle)
-	})
-	out = n.ended()
-	all := n.list(func(*knownProblem) bool { return true })
-	for key, root := range report.Roots(all) {
-		k := n.known[key]
-		if explained := root != key; explained != k.explained {
-			k.explained = explained
-			if !explained {
-				k.dueNs, k.in = nowNs, ""
-			}
-		}
-	}
-	return append(out, n.begun(nowNs, report.Roots(all))...)
-}
-
-// ended returns the notifications of which nothing is left.
-func (n *notifier) ended() (out []notification) {
-	for _, key := range slices.Sorted(maps.Keys(n.open)) {
-		left := false
-		for _, k := range n.known {
-			left = left || (k.in == key && !k.follows)
-		}
-		if !left {
-			x := n.open[key]
-			x.ended = true
-			out = append(out, x)
-			delete(n.open, key)
-		}
-	}
-	return out
-}
-
-// begun returns what is to be told now. roots are the causes of all problems.
-func (n *notifier) begun(nowNs int64, roots map[string]string) (out []notification) {
-	due := func(k *knownProblem) bool {
-		return k.in == "" && nowNs-k.dueNs >= int64(notifySettle) && (!k.explained || k.Urgent)
-	}
-	told := n.list(func(k *knownProblem) bool { return due(k) || (k.in == "" && due(n.known[roots[k.Key]])) })
-	alone := report.Roots(told)
-	for _, f := range report.Findings(told) {
-		x := notification{Problem: f.Problem, sinceNs: n.known[f.Key].beganNs}
-		x.What, x.Do = f.Text()
-		for _, key := range f.Keys {
-			n.known[key].in, n.known[key].follows = f.Key, alone[key] != key
-		}
-		n.open[f.Key] = x
-		out = append(out, x)
-	}
-	return out
-}
-
-// list returns some of the known problems, sorted by key.
-func (n *notifier) list(which func(*knownProblem) bool) (out []report.Problem) {
-	for _, key := range slices.Sorted(maps.Keys(n.known)) {
-		if k := n.known[key]; which(k) {
-			out = append(out, k.Problem)
-		}
-	}
-	return out
-}
-
-// speaks reports whether this node reports the cluster's problems. Of the running nodes that have a
-// command, the leader does, or else the one with the lowest id.
-func speaks(s *report.Status) bool {
-	precedes := func(n report.NodeStatus) bool {
-		return n.State == "up" && !n.NoAlerts && (n.ID == s.Leader || n.ID < s.Self)
-	}
-	return s.Leader == s.Self || !slices.ContainsFunc(s.Nodes, precedes)
-}
-
-// Operator says what to run, and for which node.
-type Operator struct {
-	Command string // for the shell
+// Options connects a Notifier to its node.
+type Options struct {
+	Self    raid.NodeID
 	Node    string // its name
+	Cluster string
+	Dir     string // its data directory
+	Command string // for the shell; empty: none
 	Log     *slog.Logger
-	// Look returns the status of the cluster, and the problems that only this node knows.
-	Look func(context.Context) (*report.Status, []report.Problem, error)
+
+	Look    func() *Look                                           // returns nil while the node starts
+	Targets func(context.Context) (membership.AlertTargets, error) // more recent than those of Look
+	Ask     func(ctx context.Context, to raid.NodeID, request json.RawMessage) (json.RawMessage, error)
+	Record  func(api.Event)
 }
 
-// Notify runs the operator's command when a problem begins and when it ends, until stop is closed.
-func (o *Operator) Notify(stop <-chan struct{}) {
+// Notifier sends a node's alerts. It is safe for concurrent use.
+type Notifier struct {
+	opt   Options
+	files files // only Run uses them
+
+	mu      sync.Mutex
+	machine *alerts.Machine
+	now     *alerts.Observation // nil before the first step
+	targets membership.AlertTargets
+	sending map[alerts.Channel]bool
+	peers   map[raid.NodeID]*peer
+}
+
+// New returns a Notifier that continues where the node's previous process stopped.
+func New(opt Options) *Notifier {
+	n := &Notifier{opt: opt, files: files{dir: opt.Dir, log: opt.Log}, sending: map[alerts.Channel]bool{},
+		peers: map[raid.NodeID]*peer{}}
+	book, stamp := n.files.load()
+	n.machine = alerts.New(opt.Self, book, stamp)
+	return n
+}
+
+// Run sends alerts until stop is closed. It does not wait for a slow receiver.
+func (n *Notifier) Run(stop <-chan struct{}) {
+	var tasks sync.WaitGroup
 	ctx, cancel := context.WithCancel(context.Background())
-	go func() {
-		<-stop // do not wait for a running command
-		cancel()
-	}()
-	var all, own notifier // for the cluster's problems, and for those that only this node knows
-	tick := time.NewTicker(notifyEvery)
+	tick := time.NewTicker(stepEvery)
 	defer tick.Stop()
 	for {
 		select {
 		case <-stop:
+			cancel()
+			tasks.Wait()
+			n.store(true)
 			return
 		case <-tick.C:
 		}
-		s, local, err := o.Look(ctx)
-		if err != nil {
-			continue // stopping
-		}
-		now := link.BoottimeNs()
-		news := all.step(now, s.Alerts())
-		if !speaks(s) {
-			news = nil
-		}
-		local = slices.DeleteFunc(slices.Clone(local), func(p report.Problem) bool { // the node that speaks for the cluster reports these
-			return slices.ContainsFunc(s.Problems, func(c report.Problem) bool { return c.Key == p.Cause })
-		})
-		for _, x := range append(news, own.step(now, local)...) {
-			o.run(ctx, s.Name, s.Self, &x)
+		if look := n.opt.Look(); look != nil {
+			n.step(ctx, look, &tasks)
+			n.store(false)
 		}
 	}
 }
 
-// run runs the command once. Texts that users typed are passed in environment variables, so that a shell does not interpret them.
-func (o *Operator) run(ctx context.Context, clusterName string, self raid.NodeID, x *notification) {
-	ctx, cancel := context.WithTimeout(ctx, notifyTimeout)
+// step advances the machine, and starts the exchanges and deliveries that are due.
+func (n *Notifier) step(ctx context.Context, look *Look, tasks *sync.WaitGroup) {
+	o := &alerts.Observation{NowNs: clock.BootNs(), WallMs: look.WallMs, Status: look.Status, Own: look.Own,
+		Channels: n.channels(&look.Targets), TargetsVersion: look.Targets.Version}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.now, n.targets = o, look.Targets
+	n.machine.Step(o)
+	for _, id := range n.stalePeers() {
+		tasks.Go(func() { n.refresh(ctx, id) })
+	}
+	for _, c := range o.Channels {
+		if !n.sending[c] && n.machine.Next(c) != nil {
+			n.sending[c] = true
+			tasks.Go(func() { n.deliver(ctx, c) })
+		}
+	}
+}
+
+// channels returns those that this node can use.
+func (n *Notifier) channels(t *membership.AlertTargets) (out []alerts.Channel) {
+	exists := map[alerts.Channel]bool{alerts.Webhook: t.Secrets.Webhook != "", alerts.Mail: len(t.Mail.To) > 0,
+		alerts.Command: n.opt.Command != "", alerts.Heartbeat: t.Secrets.Heartbeat != ""}
+	for _, c := range alerts.Channels {
+		if exists[c] {
+			out = append(out, c)
+		}
+	}
+	return out
+}
+
+// deliver sends the next message of a channel. It consults the other nodes before, because one may
+// have sent the message already, and informs them immediately afterwards.
+func (n *Notifier) deliver(ctx context.Context, c alerts.Channel) {
+	if c != alerts.Heartbeat {
+		n.exchangeWithAll(ctx)
+		defer n.exchangeWithAll(ctx)
+	}
+	n.mu.Lock()
+	x, targets := n.machine.Next(c), n.targets
+	n.mu.Unlock()
+	failure := ""
+	if x != nil {
+		failure = n.send(ctx, c, &targets, x)
+	}
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	n.sending[c] = false
+	aborted := failure != "" && (ctx.Err() != nil || targets.Version != n.targets.Version)
+	if x == nil || aborted || !n.machine.Done(c, x, failure) {
+		return
+	}
+	n.opt.Log.Error("an alert target fails; retrying", "target", c, "err", failure)
+	n.opt.Record(api.Event{Severity: api.SeverityWarning, Kind: api.EventNode, By: api.ByClade,
+		Outcome: api.OutcomeFailed, EventObjects: api.EventObjects{Node: n.opt.Node},
+		Message: n.opt.Node + ": the alert target " + string(c) + " fails, and is retried: " + failure})
+}
+
+// send makes one attempt, and returns why it has failed, without secrets, or "".
+func (n *Notifier) send(ctx context.Context, c alerts.Channel, t *membership.AlertTargets, x *alerts.Message) string {
+	timeout := sendTimeout
+	if c == alerts.Command {
+		timeout = commandTimeout
+	}
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	event := "begin"
-	if x.ended {
-		event = "end"
+	var err error
+	switch c {
+	case alerts.Webhook:
+		err = postWebhook(ctx, t.Secrets.Webhook, x)
+	case alerts.Heartbeat:
+		err = callHeartbeat(ctx, t.Secrets.Heartbeat)
+	case alerts.Mail:
+		err = sendMail(ctx, &t.Mail, t.Secrets.MailPassword, x)
+	case alerts.Command:
+		err = n.runCommand(ctx, x)
 	}
-	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", o.Command)
-	cmd.WaitDelay = time.Second // do not wait for a child that keeps the output open
-	cmd.Env = append(os.Environ(), "CLADE_EVENT="+event, "CLADE_CLUSTER="+clusterName, "CLADE_NODE="+o.Node, "CLADE_KEY="+x.Key, "CLADE_PROBLEM="+x.What,
-		"CLADE_DO="+x.Do, "CLADE_SECONDS="+strconv.FormatInt((link.BoottimeNs()-x.sinceNs)/1e9, 10))
-	var out bytes.Buffer
-	cmd.Stdout, cmd.Stderr = &out, &out
-	if err := cmd.Run(); err != nil {
-		o.Log.Error("the command in notify of config.toml failed", "event", event, "problem", x.What, "err", err, "output", string(out.Bytes()[:min(out.Len(), notifyOutput)]))
+	if err == nil {
+		return ""
 	}
+	if ctx.Err() != nil {
+		return "no answer in time"
+	}
+	return withoutSecrets(err.Error(), &t.Secrets)
+}
+
+// withoutSecrets cleans a text from a server, which may repeat what it was sent.
+func withoutSecrets(text string, x *membership.AlertSecrets) string {
+	for _, secret := range slices.Concat(urlSecrets(x.Webhook), urlSecrets(x.Heartbeat), []string{x.MailPassword}) {
+		if len(secret) > 1 {
+			text = strings.ReplaceAll(text, secret, "(secret)")
+		}
+	}
+	return oneLine(text)
+}
+
+// store writes what has changed. stopped says that the process ends in an orderly way.
+func (n *Notifier) store(stopped bool) {
+	n.mu.Lock()
+	changes, book, stamp := n.machine.Changes(), n.machine.Book(), n.machine.Stamp()
+	started := n.now != nil
+	inUse := started && n.now.Reachable()
+	n.mu.Unlock()
+	if !started {
+		return
+	}
+	n.files.storeBook(&book, changes)
+	stamp.Stopped = stamp.Stopped || stopped
+	n.files.storeStamp(stamp, inUse)
+}
+
+// Delivery returns the state of a channel across all nodes.
+func (n *Notifier) Delivery(c alerts.Channel) alerts.Delivery {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Delivery(c)
+}
+
+// Book returns the recent alerts.
+func (n *Notifier) Book() alerts.Book {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Book()
+}
+
+// Failures returns what the status should say about failing targets.
+func (n *Notifier) Failures() (problems, notices []report.Problem) {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.Failures()
 }

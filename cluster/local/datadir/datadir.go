@@ -42,6 +42,8 @@ const (
 	PeersFile     = "peers.json"        // addresses of the other nodes, for the guardian
 	NamesFile     = "names.json"        // the last known addresses of host names
 	ClientsFile   = "clients.json"      // which hosts have volumes open
+	AlertsFile    = "alerts.json"       // recent alerts, and how far they have been delivered
+	ServedFile    = "served.json"       // when the node last served: reveals an outage afterwards
 	OwnKeyFile    = "node.key"
 	OtherKeysFile = "node.key.other" // all keys by which the cluster may know the node: see mesh.Keys
 	KeysFile      = "keys.json"      // keys of all members, once the cluster uses them

@@ -12,6 +12,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh"
@@ -29,7 +30,7 @@ type Keyring struct {
 	files   sync.Mutex         // guards the key files
 	written *secure.Key        // the node's own key; nil: the directory has none yet. Only Save uses the following:
 	saved   []membership.KeyOf // the members' keys
-	failed  bool
+	saveErr atomic.Pointer[error]
 }
 
 // Open reads the keys of a data directory. A directory of the former release has none, and gets a new key, which Begin stores.
@@ -140,10 +141,18 @@ func (k *Keyring) Save(log *slog.Logger) {
 			k.saved = members
 		}
 	}
-	if err != nil && !k.failed {
+	if err != nil && k.SaveError() == nil {
 		log.Error("cannot save keys in the data directory; retrying", "err", err)
 	}
-	k.failed = err != nil
+	k.saveErr.Store(&err)
+}
+
+// SaveError returns why the last Save has failed, or nil. Any goroutine may call it.
+func (k *Keyring) SaveError() error {
+	if err := k.saveErr.Load(); err != nil {
+		return *err
+	}
+	return nil
 }
 
 // saveOwn stores this node's keys if its own has changed. The file with all of them is written first, so that a crash loses none.

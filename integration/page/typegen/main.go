@@ -19,6 +19,7 @@ func main() {
 	d := declarations{}
 	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.GroupSnapshot{},
 		api.DiskCandidates{}, api.Result{}, api.Host{}, api.BackupSchedule{}, api.BackupListing{},
+		api.Alerts{}, api.AlertsUpdate{}, api.AlertTest{},
 		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}, api.Token{}, wire.SnapshotReply{}} {
 		d.name(reflect.TypeOf(answer))
 	}

@@ -91,6 +91,7 @@ var finishBrings = map[int][]string{
 		"after a machine is restored from an image, its volumes wait for the disks with the current data",
 	},
 	16: {
+		"alerts by webhook and mail for the whole cluster: clade alert set",
 		"fence_clade refuses a host that was never attached",
 		"protection of volumes against deletion: clade volume protect",
 		"the cluster restarts without an operator if system disks lose their last seconds in a power cut",

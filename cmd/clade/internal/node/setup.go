@@ -514,6 +514,9 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 		for i := range p.Disks {
 			ctl.PrintNewDisk(w, cmd.ErrOrStderr(), p.Disks[i])
 		}
+		if p.Identity.Node == 1 { // the cluster is new
+			fmt.Fprintln(w, "note: to be told of failures, set up alerts: clade alert set --help")
+		}
 		switch {
 		case f.service:
 			f.token = p.Token // of use when the node runs

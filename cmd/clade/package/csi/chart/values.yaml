@@ -26,6 +26,19 @@ storage:
   resources: # set no CPU limit: a throttled node loses its lease
     requests: {cpu: 250m, memory: 1Gi} # busy pods share the CPUs by their requests: raise cpu if leases are lost
 
+# Where the nodes send alerts; see 'clade alert set --help'. A change applies without a restart.
+alerts:
+  webhook: "" # the URL of an ntfy topic, or of a Slack-compatible receiver
+  heartbeat: "" # a URL that is called every minute while the cluster serves
+  mailTo: "" # addresses, separated by commas
+  mailFrom: ""
+  smtp: "" # host:port
+  smtpTls: "" # starttls, tls or none
+  smtpUser: ""
+  smtpPassword: ""
+  smtpCa: "" # as PEM
+  secret: "" # instead of these values: an existing Secret with keys such as webhook, mail-to and smtp-password
+
 # Without machines, the chart installs only the CSI driver, for nodes outside Kubernetes.
 # The admin API (admin.https) of several Clade nodes, such as [https://10.0.0.1:7772, https://10.0.0.2:7772].
 api: []

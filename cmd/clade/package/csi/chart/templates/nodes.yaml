@@ -36,7 +36,7 @@ spec:
       enableServiceLinks: false # a Service named clade would set CLADE_ variables
       priorityClassName: system-node-critical
       hostNetwork: true
-      dnsPolicy: ClusterFirstWithHostNet # only backups use names
+      dnsPolicy: ClusterFirstWithHostNet # only backups and alerts use names
       terminationGracePeriodSeconds: 3630 # --stop-wait, and the handoffs
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       securityContext:
@@ -59,6 +59,7 @@ spec:
                 fieldRef: {fieldPath: spec.nodeName}
             - {name: CLADE_MACHINE, value: $(NODE_NAME)} # a recovered data directory lacks --machine
             - {name: CLADE_POD_NAMESPACE, value: {{ quote .Release.Namespace }} }
+            - {name: CLADE_ALERTS_DIR, value: /etc/clade-alerts}
             - {name: CLADE_HOST_BUS, value: /host/dbus/system_bus_socket}
           ports:
             - {name: cluster, containerPort: 7770, hostPort: 7770}
@@ -77,6 +78,7 @@ spec:
             - {name: data, mountPath: {{ quote $dataDir }} }
             - {name: join, mountPath: /etc/clade-join, readOnly: true}
             - {name: token, mountPath: /etc/clade, readOnly: true}
+            - {name: alerts, mountPath: /etc/clade-alerts, readOnly: true}
             - {name: bus, mountPath: /host/dbus, readOnly: true}
             {{- if $ownTmp }}
             - {name: tmp, mountPath: /var/tmp}
@@ -116,6 +118,11 @@ spec:
           hostPath: {path: {{ print (clean .Values.stateDir) "-tmp" | quote }}, type: DirectoryOrCreate}
         - name: join
           secret: {secretName: {{ quote $storage.joinSecret }}, defaultMode: 256} # 0400
+        - name: alerts
+          secret:
+            secretName: {{ (.Values.alerts | default dict).secret | default "clade-alerts" | quote }}
+            defaultMode: 256
+            optional: true
         - name: token
           secret: {secretName: {{ quote .Values.tokenSecret }}, defaultMode: 256}
         {{- range $i, $dir := $diskDirs }}

@@ -1,0 +1,273 @@
+package alerts
+
+import (
+	"fmt"
+	"maps"
+	"slices"
+
+	"clade/cluster/core/report"
+	"clade/raid"
+)
+
+const (
+	// takeOverNs is how long a node waits for each node before it that neither delivers nor fails.
+	// It is longer than any attempt may take.
+	takeOverNs = 90 * second
+	// A failed attempt is repeated soon, and less often after slowAfterNs of failure.
+	retryNs, slowRetryNs, slowAfterNs = 10 * second, 5 * minute, 10 * minute
+	heartbeatNs                       = minute
+	failureBytes                      = 300
+)
+
+// Message is one message to send. That for the channel Heartbeat is empty.
+type Message struct {
+	Event     Event
+	Key       string
+	What, Do  string
+	Urgent    bool
+	Cluster   string
+	Origin    string // the node that alone knows the problem; empty: all do
+	BeganMs   int64
+	LastedSec int64
+
+	id    string
+	stage int
+}
+
+// outbox is this node's progress on one channel.
+type outbox struct {
+	targetsVersion uint64
+	owedNs         map[string]int64 // by alert id: since when a message is owed
+	failures       map[string]int   // by alert id
+	failingNs      int64            // since when; 0: the last attempt succeeded
+	nextNs         int64            // no attempt before
+}
+
+// failureKey is the key of the problem that a channel fails.
+func failureKey(c Channel) string { return "alerts-" + string(c) }
+
+// tend subscribes a channel to the open alerts, and notes which messages it is owed.
+func (m *Machine) tend(c Channel) {
+	o, box := m.now, m.outboxes[c]
+	usable := slices.Contains(o.Channels, c)
+	if !usable || box.targetsVersion != o.TargetsVersion {
+		*box = outbox{targetsVersion: o.TargetsVersion}
+		m.setFailure(c, "")
+	}
+	if !usable || c == Heartbeat {
+		return
+	}
+	owed := map[string]int64{}
+	for _, a := range m.book.Alerts {
+		if _, subscribed := a.Sent[c]; !subscribed && a.Open() && a.Key != failureKey(c) {
+			a.Sent[c] = 0
+			m.changes++
+		}
+		if a.Owes(c) && c == Command && a.Node == 0 && o.olderNodeNotifies() {
+			a.Sent[c] = a.Stage
+			m.changes++
+		}
+		if since, known := box.owedNs[a.ID]; a.Owes(c) && known {
+			owed[a.ID] = since
+		} else if a.Owes(c) {
+			owed[a.ID] = o.NowNs
+		}
+	}
+	box.owedNs = owed
+	if len(owed) == 0 { // another node may have delivered what this one could not
+		*box = outbox{targetsVersion: o.TargetsVersion}
+		m.setFailure(c, "")
+	}
+}
+
+// ahead counts the nodes that come before this one on a channel, and are not known to fail.
+// first, if it can, comes before all others.
+func (m *Machine) ahead(c Channel, first raid.NodeID) (count int64) {
+	order := m.now.Senders(c)
+	if slices.Contains(order, first) {
+		order = slices.Insert(slices.DeleteFunc(order, func(id raid.NodeID) bool { return id == first }), 0, first)
+	}
+	for _, id := range order[:max(slices.Index(order, m.self), 0)] {
+		if m.book.Nodes[id].Channels[c].Failure == "" {
+			count++
+		}
+	}
+	return count
+}
+
+// Next returns the message that this node should send through a channel now, or nil. The caller
+// reports the outcome with Done before it asks again.
+func (m *Machine) Next(c Channel) *Message {
+	o, box := m.now, m.outboxes[c]
+	if o == nil || !slices.Contains(o.Channels, c) || o.NowNs < box.nextNs {
+		return nil
+	}
+	if c == Heartbeat {
+		if !serves(o) || m.ahead(c, 0) > 0 {
+			return nil
+		}
+		return &Message{}
+	}
+	if m.service.sinceNs == 0 && o.NowNs-m.service.startedNs < settleNs {
+		return nil // the others may have sent what its stored book still owes
+	}
+	var next *Alert
+	blocked := map[string]bool{} // messages about one problem keep their order
+	for _, a := range m.book.Alerts {
+		sinceNs, owed := box.owedNs[a.ID]
+		if !owed || !a.Owes(c) || blocked[a.Key] {
+			continue
+		}
+		blocked[a.Key] = true
+		mine := o.NowNs-sinceNs >= m.ahead(c, a.Node)*takeOverNs
+		// A message that the receiver rejects must not hold up the others.
+		if mine && (next == nil || box.failures[a.ID] < box.failures[next.ID]) {
+			next = a
+		}
+	}
+	if next == nil {
+		return nil
+	}
+	return m.message(next, c)
+}
+
+func (m *Machine) message(a *Alert, c Channel) *Message {
+	o := m.now
+	x := &Message{Event: a.Event, Key: a.Key, What: a.What, Do: a.Do, Urgent: len(a.Urgent) > 0,
+		Cluster: o.Status.Name, Origin: o.NodeName(a.Node), BeganMs: a.BeganMs,
+		LastedSec: max(o.WallMs-a.BeganMs, 0) / 1000, id: a.ID, stage: a.Stage}
+	switch {
+	case a.Sent[c] == 0 && a.Open():
+		x.Event = Begin
+	case a.Sent[c] == 0: // it has ended before it could be delivered, so its end follows
+		x.Event, x.stage = Begin, a.Stage-1
+	case !a.Open():
+		x.LastedSec = max(a.RaisedMs-a.BeganMs, 0) / 1000
+	}
+	return x
+}
+
+// serves reports whether the cluster serves volumes, or could if it had any.
+func serves(o *Observation) bool {
+	served := func(v report.VolumeStatus) bool { return v.Health == "healthy" || v.Health == "degraded" }
+	return o.serving() && (len(o.Status.Volumes) == 0 || slices.ContainsFunc(o.Status.Volumes, served))
+}
+
+// Done takes the outcome of an attempt: failure is empty after a success. It reports whether the
+// channel has just begun to fail.
+func (m *Machine) Done(c Channel, x *Message, failure string) (beganToFail bool) {
+	o, box := m.now, m.outboxes[c]
+	m.setFailure(c, clip(failure, failureBytes))
+	if failure != "" {
+		if beganToFail = box.failingNs == 0; beganToFail {
+			box.failingNs, box.failures = o.NowNs, map[string]int{}
+		}
+		box.failures[x.id]++
+		box.nextNs = o.NowNs + retryNs
+		if o.NowNs-box.failingNs >= slowAfterNs {
+			box.nextNs = o.NowNs + slowRetryNs
+		}
+		if c == Heartbeat {
+			box.nextNs = min(box.nextNs, o.NowNs+heartbeatNs)
+		}
+		return beganToFail
+	}
+	box.failingNs, box.failures = 0, nil
+	if c == Heartbeat { // its successes are not shared: that would be a write every minute
+		box.nextNs = o.NowNs + heartbeatNs
+		return false
+	}
+	if a := m.book.find(x.id); a != nil {
+		a.Sent[c] = max(a.Sent[c], x.stage)
+	}
+	m.report(c, Attempts{SentMs: o.WallMs})
+	m.changes++
+	return false
+}
+
+// RetryNow ends the pause after a failure, because a test of the channel has succeeded.
+func (m *Machine) RetryNow(c Channel) {
+	if box := m.outboxes[c]; box.failingNs != 0 {
+		box.nextNs = 0
+	}
+}
+
+func (m *Machine) setFailure(c Channel, failure string) {
+	m.report(c, Attempts{SentMs: m.book.Nodes[m.self].Channels[c].SentMs, Failure: failure})
+}
+
+// report replaces this node's report, of which copies of the book share the map.
+func (m *Machine) report(c Channel, x Attempts) {
+	r := m.book.Nodes[m.self]
+	if r.Channels[c] == x {
+		return
+	}
+	channels := map[Channel]Attempts{}
+	maps.Copy(channels, r.Channels)
+	channels[c] = x
+	m.book.Nodes[m.self] = NodeReport{Version: r.Version + 1, Channels: channels}
+	m.changes++
+}
+
+// Delivery describes a channel across all nodes.
+type Delivery struct {
+	Nodes   []string // the running nodes that can use it
+	Pending int      // alerts about which it is owed a message
+	SentMs  int64    // the last success; 0: none is known
+	Failure string   // why it fails; empty: it does not
+}
+
+// Delivery returns the state of a channel.
+func (m *Machine) Delivery(c Channel) (d Delivery) {
+	if m.now == nil {
+		return d
+	}
+	for _, a := range m.book.Alerts {
+		if a.Owes(c) {
+			d.Pending++
+		}
+	}
+	for _, r := range m.book.Nodes {
+		d.SentMs = max(d.SentMs, r.Channels[c].SentMs)
+	}
+	failing := 0
+	for _, id := range m.now.Senders(c) {
+		d.Nodes = append(d.Nodes, m.now.NodeName(id))
+		if failure := m.book.Nodes[id].Channels[c].Failure; failure != "" {
+			failing++
+			if d.Failure == "" {
+				d.Failure = fmt.Sprintf("on %s: %s", m.now.NodeName(id), failure)
+			}
+		}
+	}
+	if (c == Heartbeat && failing < len(d.Nodes)) || (c != Heartbeat && d.Pending == 0) {
+		d.Failure = "" // another node has succeeded
+	}
+	return d
+}
+
+// Failures returns what the status should say about failing channels. The notify command and the
+// heartbeat cause only notices: scripts expect a cluster to stay HEALTHY when these fail.
+func (m *Machine) Failures() (problems, notices []report.Problem) {
+	for _, c := range Channels {
+		d := m.Delivery(c)
+		if d.Failure == "" {
+			continue
+		}
+		p := report.Problem{Key: failureKey(c), Alerting: report.Alerting{PatienceNs: slowAfterNs},
+			What: fmt.Sprintf("alerts cannot be delivered by %s (%d waiting), %s", c, d.Pending, d.Failure),
+			Do:   "they are retried. Repair the receiver, or correct it with clade alert set; then: clade alert test"}
+		switch c {
+		case Heartbeat:
+			p.What = "the heartbeat URL cannot be called, " + d.Failure
+			notices = append(notices, p)
+		case Command:
+			p.Do = "they are retried. The node's log has the output of the command in config.toml; " +
+				"to try it: clade alert test"
+			notices = append(notices, p)
+		default:
+			problems = append(problems, p)
+		}
+	}
+	return problems, notices
+}
