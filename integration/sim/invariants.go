@@ -32,6 +32,7 @@ type invariants struct {
 	forcedIn  map[raid.VolumeID]raid.Epoch // the last epoch that began with too few disks
 	wholeNs   map[raid.VolumeID]int64      // when all disks were in sync last
 	wiped     []wipe                       // since the last power cut
+	accused   raid.DiskSet                 // of lost writes, since then
 }
 
 type ownerKey struct {

@@ -155,7 +155,7 @@ func (c *invariants) follow(s *membership.State) {
 		switch {
 		case i < 0:
 			c.latest = append(c.latest, v)
-		case c.latest[i].Data.Ver < v.Data.Ver:
+		case c.supersedes(v.Data, c.latest[i].Data):
 			was := c.latest[i]
 			if c.latest[i] = v; v.Data.ForcedIn > was.Data.ForcedIn {
 				c.forced(v.Data, v.Data.ForcedIn, v.Data.OldData)
@@ -167,6 +167,15 @@ func (c *invariants) follow(s *membership.State) {
 			c.wholeNs[v.ID()] = c.w.sched.nowNs
 		}
 	}
+}
+
+// supersedes reports whether a version of a volume is newer than another one. Once system disks
+// have lost entries, version numbers may repeat, and only a takeover finds the forgotten marks.
+func (c *invariants) supersedes(v, was *raid.Volume) bool {
+	if c.w.count.counts[entriesLost] == 0 {
+		return v.Ver > was.Ver
+	}
+	return v.Active && (v.LastActive > was.LastActive || (v.LastActive == was.LastActive && v.Ver > was.Ver))
 }
 
 // everything checks I4 and I7 for all batches ever committed: an in-sync disk holds them all, a stale one those up to the point where it became

@@ -367,10 +367,20 @@ func (w *world) lastNeededEntry() *logEntry {
 		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) == 0 { // a new leader's
 			continue
 		}
-		if _, body, err := membership.Decode(e.GetData()); err != nil || !membership.IsBookkeeping(body) {
+		if _, body, err := membership.Decode(e.GetData()); err != nil || !w.mayForget(body) {
 			return &logEntry{index, e.GetTerm()}
 		}
 	}
+}
+
+// mayForget reports whether a majority may lose a command. A stale mark is bookkeeping only if the
+// stale disks cannot serve the volume alone: the disks that know better may start last.
+func (w *world) mayForget(body membership.Body) bool {
+	if c, ok := body.(*membership.VolumeCommand); ok && c.Kind == raid.CmdStale {
+		v := w.newestState().Volume(c.Vol)
+		return v != nil && v.Data.Layout.K > v.Data.Layout.M
+	}
+	return membership.IsBookkeeping(body)
 }
 
 // loseSystemCaches takes the system disks back. They keep the needed entry, unless no majority can
@@ -495,7 +505,7 @@ type wipe struct {
 // noteWipes remembers the volumes that hosts have used for a while. A disk of a newer volume may
 // be stale from its first write on.
 func (c *powerCut) noteWipes() {
-	c.w.checks.wiped = nil
+	c.w.checks.wiped, c.w.checks.accused = nil, nil
 	for _, v := range c.w.checks.latest {
 		if len(c.w.checks.committed[v.ID()]) > establishedBatches {
 			c.established = append(c.established, v)
@@ -506,14 +516,18 @@ func (c *powerCut) noteWipes() {
 // establishedBatches is more than the batches that a disk has without knowing of their commit.
 const establishedBatches = 8
 
-// checkWipes fails if a disk that has lost nothing was resynced from scratch.
+// checkWipes fails if a disk was resynced from scratch without a loss, or without an event.
 func (c *powerCut) checkWipes() {
 	for _, x := range c.w.checks.wiped {
 		held := slices.ContainsFunc(c.established, func(v *membership.Volume) bool {
 			return v.ID() == x.vol && v.Data.InSync().Has(x.disk.id)
 		})
-		if held && !slices.Contains(c.data, x.disk) {
+		switch {
+		case !held:
+		case !slices.Contains(c.data, x.disk):
 			c.w.fail("disk %d has lost nothing, but volume %d was resynced from scratch", x.disk.number, x.vol)
+		case !c.w.checks.accused.Has(x.disk.id):
+			c.w.fail("disk %d has lost writes of volume %d, but no event names it", x.disk.number, x.vol)
 		}
 	}
 }

@@ -586,6 +586,8 @@ func (p *process) event(e core.Event) {
 			p.w.stats.drops++
 		case raid.EventSuspended:
 			p.w.stats.suspensions++
+		case raid.EventLostWrites:
+			p.w.checks.accuse(p, e.Disk)
 		case raid.EventOdd: // each block is what was written: so the wrong data was written
 			p.w.fail("node %d: %s", p.index+1, text)
 		}

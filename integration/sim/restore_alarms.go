@@ -3,6 +3,7 @@ package sim
 import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/raid"
 )
 
 // noSecondHistory checks that a node finds two histories only after a restore that can cause them.
@@ -28,5 +29,16 @@ func (c *invariants) noDiskWentBack(p *process, reports []wire.VolumeReport) {
 					p.index+1, id, reports[i].Vol)
 			}
 		}
+	}
+}
+
+// accuse checks an event that says that a disk has lost acknowledged writes. Damaged disks, and
+// those that were given up, look the same to an owner.
+func (c *invariants) accuse(p *process, id raid.DiskID) {
+	s, d := &c.w.shape, c.w.called[id]
+	c.accused = c.accused.With(id)
+	c.w.count.hit("event names a disk")
+	if p.judged() && !s.damage && !s.loses && !s.recovers && d != nil && !d.restored {
+		c.w.fail("false alarm: node %d says that disk %d has lost writes", p.index+1, id)
 	}
 }
