@@ -208,14 +208,17 @@ func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
 	for range 4 {
 		s.begin(s.writeOf(o.choosePlace(64), 64))
 	}
-	w.idle()
+	o.awaitAnswers()
 	op := &initiator.Op{Kind: initiator.OpRead, Data: o.before}
 	s.begin(op)
-	if w.idle(); op.Err != nil {
+	if o.awaitAnswers(); op.Err != nil {
 		w.fail("slot %d cannot be read: %v", v.Slot, op.Err)
 	}
 	return o
 }
+
+// awaitAnswers ignores other sessions, whose volume may have been deleted.
+func (o *overwriter) awaitAnswers() { o.w.idleExcept(func(s *session) bool { return s != o.s }) }
 
 // choosePlace returns a sector near one of a few places, or any.
 func (o *overwriter) choosePlace(sectors uint64) uint64 {
@@ -269,7 +272,7 @@ func (o *overwriter) allowed(lba uint64) []uint64 {
 // audit reads the whole volume, and reports whether all of it was readable.
 func (o *overwriter) audit() (complete bool) {
 	o.s.close() // a rewind fences the hosts
-	o.w.idle()
+	o.awaitAnswers()
 	if o.check(0, uint64(len(o.before))/sectorBytes) == nil {
 		return true
 	}
@@ -292,7 +295,7 @@ func (o *overwriter) mayLoseMap() bool {
 func (o *overwriter) check(first, sectors uint64) error {
 	op := o.s.readOf(first, sectors)
 	o.s.begin(op)
-	o.w.idle()
+	o.awaitAnswers()
 	for lba := first; lba < first+sectors && op.Err == nil; lba++ {
 		value, allowed := o.valueIn(op.Data[(lba-first)*sectorBytes:], lba), o.allowed(lba)
 		if !slices.Contains(allowed, value) {

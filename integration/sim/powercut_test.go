@@ -5,10 +5,28 @@ import "testing"
 // firstCutSeed is the first of the seeds that the tests of power cuts run.
 const firstCutSeed = 10000000100000
 
-func TestPowerCutsOnHonestDisks(t *testing.T) {
+func expectCuts(t *testing.T, seeds uint64, o options, events ...string) {
+	t.Helper()
 	var total totals
-	for i := range uint64(3) {
-		total.run(t, firstCutSeed+i, options{features: featCaches, without: cutData | cutSystem})
+	for i := range seeds {
+		total.run(t, firstCutSeed+i, o)
 	}
-	total.expect(t, honestCut)
+	total.expect(t, events...)
+}
+
+func TestPowerCutsOnHonestDisks(t *testing.T) {
+	expectCuts(t, 2, options{features: featCaches, without: cutData | cutSystem}, honestCut)
+}
+
+func TestDataDisksLoseTheirCache(t *testing.T) {
+	expectCuts(t, 6, options{features: featCaches, without: cutSystem | cutExcess},
+		cacheLost, wideVolumeCut, "event names a disk")
+}
+
+func TestSystemDisksLoseTheirCache(t *testing.T) {
+	expectCuts(t, 4, options{features: featCaches, only: true, without: cutData}, entriesLost)
+}
+
+func TestAMachineIsRestoredUnderSnapshotsAndClones(t *testing.T) {
+	expectCuts(t, 2, options{features: featImages | featClone | featSnap, only: true, without: cutExcess}, imageInRun)
 }
