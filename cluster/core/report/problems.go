@@ -26,6 +26,8 @@ type Problem struct {
 	deadPath bool   // a SAN path is down
 	replayed int    // progress of a disk's journal replay, in percent; 0: none
 	fallback string // the end of Do, which still applies if the problem is listed under its cause
+
+	firstRemedy string // Do without the fallback
 }
 
 // problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come
@@ -66,11 +68,13 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.drainProblems(out)
 	out.machineProblems()
 	out.machineNotices(w.State)
+	out.parityNotice(w.State)
 	rackReport{out, w.State}.problems()
 	rackReport{out, w.State}.notices()
 	w.copyProblems(out)
 	w.stopProblems(out, due)
 	out.explain()
+	w.keepOneRemedy(out)
 	rackReport{out, w.State}.roomsProblem()
 	WorstFirst(out.Problems)
 	out.judge()
@@ -120,6 +124,7 @@ func (p *Problem) urgent() *Problem {
 // Empty texts are skipped.
 func (p *Problem) OrIf(texts ...string) *Problem {
 	if text := strings.Join(matching(texts, func(s string) bool { return s != "" }), ". If "); text != "" {
+		p.firstRemedy = cmp.Or(p.firstRemedy, p.Do)
 		p.Do += ". If " + text
 		p.fallback = "if " + text
 	}

@@ -50,7 +50,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	t.measure(w.NowNs, out.Moves)
 	if !s.SiteOff() {
 		w.moveProblems(out)
-		t.losses.notices(out, s, w.NowNs, rebuildDelayNs(w.heard(w.Leader)))
+		t.losses.notices(out, s, w.NowNs, rebuildDelayNs(w.heard(w.Leader)), w.brieflyDown)
 	}
 }
 

@@ -46,13 +46,13 @@ func (w *View) nodeProblems(out *Status) {
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers",
 				"node %s runs, but is not admitted to the cluster yet", x.Name)
 		case x.ID != out.Self && out.Leader != 0 && holdsNoData(out, x):
-			out.add(nodeKey(x), "if it is lost permanently: "+refusal.Command("node", "remove", x.Name)+
-				". Otherwise, "+out.startAdvice(x), "node %s is %s; no volume has data on it", x.Name, x.State).
-				among("empty nodes are down", x.Name)
+			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s; no volume has data on it", x.Name, x.State).
+				among("empty nodes are down", x.Name).
+				OrIf("it is lost permanently: " + refusal.Command("node", "remove", x.Name))
 		case x.ID != out.Self && out.Leader != 0:
 			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name).
 				OrIf("it is running, check its cluster network",
-					"it is lost permanently, replace it with a new node: clade node invite")
+					"it is lost permanently, "+out.replacementAdvice(x))
 		case x.ID != out.Self:
 			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name)
 		case !refused: // this node itself: it runs, since it answers

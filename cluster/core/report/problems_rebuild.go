@@ -62,18 +62,27 @@ func (t *lossWatch) renew(s *membership.State, waiting raid.DiskSet, nowNs int64
 }
 
 // notices says what becomes of the data on lost disks. delayNs is the leader's setting "spare".
-func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int64) {
+func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int64,
+	brieflyDown func(*NodeStatus) bool) {
 	waiting := t.step(s, out.Leader, nowNs)
 	if len(waiting) == 0 || out.Leader == 0 {
 		return
 	}
 	t.renew(s, waiting, nowNs)
 	first := waiting[0]
+	// While their nodes may only be rebooting, starting those is the one remedy.
+	needsAdvice := slices.ContainsFunc(waiting, func(id raid.DiskID) bool {
+		x := out.downNodeOf(s, id)
+		return x == nil || !brieflyDown(x)
+	})
 	if !t.outcome.Possible {
-		blocked := listVolumes(t.outcome.Volumes, namesByAddress(out.Volumes))
-		out.inform("rebuild-blocked", fmt.Sprintf("bring %s back, or replace what is lost permanently: %s",
-			waiting.Text(), refusal.Command("disk", "replace", first, "PATH")),
-			"%s cannot be rebuilt on the other disks; %s", blocked, t.outcome.Reason)
+		what := listVolumes(t.outcome.Volumes, namesByAddress(out.Volumes)) + " cannot be rebuilt on the other disks"
+		do := ""
+		if needsAdvice {
+			what += "; " + t.outcome.Reason
+			do = out.blockedRebuildAdvice(s, waiting)
+		}
+		out.inform("rebuild-blocked", do, "%s", what)
 	}
 	if t.rebuilt == 0 || s.Moving.Stopped {
 		return
@@ -81,6 +90,9 @@ func (t *lossWatch) notices(out *Status, s *membership.State, nowNs, delayNs int
 	do := "to start the rebuild now: " + refusal.Command("disk", "evacuate", first)
 	if len(waiting) > 1 {
 		do += ", and likewise for the other disks"
+	}
+	if !needsAdvice {
+		do = ""
 	}
 	what := fmt.Sprintf("the rebuild of %s (%s)", waiting.Text(), count(uint64(t.rebuilt), "volume"))
 	leftNs := delayNs - (nowNs - t.sinceNs[first])
