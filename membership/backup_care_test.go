@@ -40,7 +40,7 @@ func TestOnlyAVerificationClearsAFailedOne(t *testing.T) {
 	id := m.series(0).ID
 	m.verify(id, BackupEnd{Error: "denied", SlicesRead: 40, SlicesLeft: 60})
 	m.backUp(0)
-	if x := m.series(0); x.Verification.Error != "denied" || x.Due(backupTime.TimeMs+hourMs) != RunVerify {
+	if x := m.series(0); x.Verification.Error != "denied" || x.Due(clockAt(backupTime.TimeMs+hourMs)) != RunVerify {
 		t.Fatalf("after a backup: %+v", x.Verification)
 	}
 	if x := m.verify(id, BackupEnd{SlicesRead: 60}); x.Verification != (Verification{Next: 100, DoneMs: x.VerifiedMs}) {
@@ -68,7 +68,8 @@ func TestIdleSeriesAreVerifiedUntilTheyArePruned(t *testing.T) {
 		end(m)
 		m.must(1, &BackupSync{})
 		x := m.s.Backups().AnySeries(id)
-		if x == nil || x.Idle.Name != volume || !slices.Contains(m.s.DueSeries("nas", backupTime.TimeMs+dayMs), x) {
+		if x == nil || x.Idle.Name != volume ||
+			!slices.Contains(m.s.DueSeries("nas", clockAt(backupTime.TimeMs+dayMs)), x) {
 			t.Fatalf("%s: the series is %+v", name, x)
 		}
 		reports := func(damaged int) bool {
@@ -169,7 +170,8 @@ func TestBackupsStartAtTheirTime(t *testing.T) {
 		{Monthly: 1}: 17*24 + 14} {
 		x := *m.series(1)
 		x.Keep = keep
-		if at := backupTime.TimeMs + hours*hourMs + 30*minuteMs; x.backupDue(at-1) || !x.backupDue(at) {
+		if at := backupTime.TimeMs + hours*hourMs + 30*minuteMs; x.backupDue(clockAt(at-1)) ||
+			!x.backupDue(clockAt(at)) {
 			t.Errorf("%+v does not start after %d.5 hours", keep, hours)
 		}
 	}
@@ -179,10 +181,10 @@ func TestAFullRepositoryIsReclaimed(t *testing.T) {
 	m := caredFor(t)
 	m.scheduleBackups(Subject{}, "", BackupKeep{Daily: 6})
 	m.must(1, &BackupEnd{RunRef: m.startRun(0, RunScheduled).RunRef, Error: "full", NoSpace: true})
-	if m.series(0).Due(backupTime.TimeMs) != RunReclaim || m.series(1).Reclaim {
+	if m.series(0).Due(clockAt(backupTime.TimeMs)) != RunReclaim || m.series(1).Reclaim {
 		t.Error("not exactly the failed series is reclaimed")
 	}
-	if m.scheduleBackups(Subject{}, "", BackupKeep{Daily: 2}); m.series(1).Due(backupTime.TimeMs) != RunReclaim {
+	if m.scheduleBackups(Subject{}, "", BackupKeep{Daily: 2}); m.series(1).Due(clockAt(backupTime.TimeMs)) != RunReclaim {
 		t.Error("a lower retention frees nothing")
 	}
 }

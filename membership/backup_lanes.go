@@ -3,6 +3,8 @@ package membership
 import (
 	"cmp"
 	"slices"
+
+	"clade/raid/clustertime"
 )
 
 // A repository has lanes for runs of different sizes, and each lane holds RunsPerLane runs. So a
@@ -58,8 +60,8 @@ func (l Lanes) of(x *Series, kind RunKind) int {
 func (l Lanes) Add(x *Series, kind RunKind) { l.runs[l.of(x, kind)]++ }
 
 // Next returns the most urgent run of a series whose lane is not full, or "".
-func (l Lanes) Next(x *Series, nowMs int64) RunKind {
-	for _, kind := range x.dueRuns(nowMs) {
+func (l Lanes) Next(x *Series, clock clustertime.Clock) RunKind {
+	for _, kind := range x.dueRuns(clock) {
 		if l.runs[l.of(x, kind)] < RunsPerLane {
 			return kind
 		}

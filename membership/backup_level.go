@@ -21,10 +21,16 @@ func (c *BackupRestore) needs() Capability {
 	}
 	return backupLevel(c.Claim != nil && c.Claim.Waiting != "")
 }
-func (c *BackupSchedule) needs() Capability  { return backupLevel(c.Start != "") }
 func (c *BackupUpdate) needs() Capability    { return backupLevel(c.Verified) }
 func (c *RepositoryFail) needs() Capability  { return backupLevel(c.Outage) }
 func (c *RestoreProgress) needs() Capability { return backupLevel(c.Claim.Waiting != "") }
+
+func (c *BackupSchedule) needs() Capability {
+	if c.Timezone != "" {
+		return CapScheduleZones
+	}
+	return backupLevel(c.Start != "")
+}
 
 func (c *BackupEnd) needs() Capability {
 	return backupLevel(c.NoSpace || c.SlicesRead != 0 || c.SlicesLeft != 0)

@@ -79,9 +79,9 @@ func (k BackupKeep) Lowers(before BackupKeep) bool {
 type Series struct {
 	ID string `json:"id"`
 	SeriesKey
-	Keep    BackupKeep `json:"keep,omitzero"`   // the highest counts of its schedules
-	Start   TimeOfDay  `json:"start,omitempty"` // of its most specific schedule that has one
-	SinceMs int64      `json:"since_ms"`        // when the row was created
+	Keep BackupKeep `json:"keep,omitzero"` // the highest counts of its schedules
+	SeriesStart
+	SinceMs int64 `json:"since_ms"` // when the row was created
 
 	Number    uint64 `json:"number,omitempty"`    // of the last run that has begun (B3)
 	Committed string `json:"committed,omitempty"` // the name of the run that the next one builds on
@@ -107,6 +107,12 @@ type Series struct {
 
 	Idle      *IdleSeries `json:"idle,omitempty"`      // nil: the cluster continues the series
 	Restarted bool        `json:"restarted,omitempty"` // it replaces a series that has diverged
+}
+
+// SeriesStart comes from the most specific schedule of a series that has a start or a time zone.
+type SeriesStart struct {
+	Start    TimeOfDay `json:"start,omitempty"`
+	Timezone string    `json:"timezone,omitempty"`
 }
 
 // BackupAttempts is what unfinished and failed backups leave behind for the next run.
@@ -233,9 +239,10 @@ func (t *Groups) dropSubject(gone Subject) {
 // with a label, or else all volumes. Without counts, the command removes the schedule.
 type BackupSchedule struct {
 	SeriesKey
-	Label string     `json:"label,omitempty"` // KEY=VALUE, or KEY
-	Keep  BackupKeep `json:"keep"`
-	Start TimeOfDay  `json:"start,omitempty"`
+	Label    string     `json:"label,omitempty"` // KEY=VALUE, or KEY
+	Keep     BackupKeep `json:"keep"`
+	Start    TimeOfDay  `json:"start,omitempty"`
+	Timezone string     `json:"timezone,omitempty"` // of Start and the periods; empty: UTC
 	Stamp
 }
 
@@ -257,7 +264,7 @@ func (c *BackupSchedule) Text(s *State) string {
 	if c.Start != "" {
 		counts += fmt.Sprintf(" --start %.5q", c.Start)
 	}
-	return fmt.Sprintf("backup schedule %s --to %s %s", selection, c.Repository, counts)
+	return fmt.Sprintf("backup schedule %s --to %s %s", selection, c.Repository, counts) + timezoneFlag(c.Timezone)
 }
 
 // Subjects returns what the schedule selects now. A matching volume selects its whole group, which
@@ -302,7 +309,7 @@ func (c *BackupSchedule) check(s *State) error {
 	case int(k.Hourly)+int(k.Daily)+int(k.Weekly)+int(k.Monthly) > MaxScheduledBackups:
 		return fmt.Errorf("a schedule keeps at most %d backups: %w", MaxScheduledBackups, ErrInvalid)
 	case c.Start.ms() < 0:
-		return fmt.Errorf("start time %.20q: write HH:MM, in UTC: %w", c.Start, ErrInvalid)
+		return fmt.Errorf("start time %.20q: write HH:MM: %w", c.Start, ErrInvalid)
 	case c.Label != "" && c.Subject != Subject{}:
 		return fmt.Errorf("a schedule selects by name or by label, not both: %w", ErrInvalid)
 	case c.Label != "":
@@ -314,7 +321,7 @@ func (c *BackupSchedule) check(s *State) error {
 }
 
 func (c *BackupSchedule) apply(s *State, _ Header) Result {
-	if err := cmp.Or(FitsLevel(c, s.FeatureLevel), c.check(s)); err != nil {
+	if err := cmp.Or(FitsLevel(c, s.FeatureLevel), c.check(s), CheckTimezone(c.Timezone)); err != nil {
 		return Result{Err: err}
 	}
 	b := s.Backups()
@@ -350,8 +357,9 @@ func (s *State) WantedSeries() (rows []*Series, differs bool) {
 				wanted[key] = &Series{SeriesKey: key, SinceMs: c.TimeMs}
 				scheduled = append(scheduled, wanted[key])
 			}
-			if c.Start != "" && c.specificity() >= startRanks[key] {
-				wanted[key].Start, startRanks[key] = c.Start, c.specificity()
+			if (c.Start != "" || c.Timezone != "") && c.specificity() >= startRanks[key] {
+				wanted[key].SeriesStart = SeriesStart{c.Start, c.Timezone}
+				startRanks[key] = c.specificity()
 			}
 			k := &wanted[key].Keep
 			*k = BackupKeep{max(k.Hourly, c.Keep.Hourly), max(k.Daily, c.Keep.Daily),
@@ -363,10 +371,10 @@ func (s *State) WantedSeries() (rows []*Series, differs bool) {
 		case want == nil && !x.Keep.Off():
 			differs = true
 			continue
-		case want != nil && (want.Keep != x.Keep || want.Start != x.Start):
+		case want != nil && (want.Keep != x.Keep || want.SeriesStart != x.SeriesStart):
 			differs = true
 			x = new(*x)
-			x.Keep, x.Start = want.Keep, want.Start
+			x.Keep, x.SeriesStart = want.Keep, want.SeriesStart
 		}
 		delete(wanted, x.SeriesKey)
 		rows = append(rows, x)

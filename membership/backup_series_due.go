@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"clade/raid/clustertime"
 )
 
 const (
@@ -47,7 +49,7 @@ func daysIntoMonth(days int64) int64 {
 // inFuture tolerates the usual differences between the nodes' clocks.
 func inFuture(ms, nowMs int64) bool { return ms-nowMs > hourMs }
 
-// TimeOfDay is HH:MM in UTC. It may be empty, which means midnight.
+// TimeOfDay is HH:MM in a schedule's time zone. It may be empty, which means midnight.
 type TimeOfDay string
 
 // ms returns the time since midnight, or -1 if the text is invalid.
@@ -62,19 +64,19 @@ func (t TimeOfDay) ms() int64 {
 }
 
 // Due returns the run that the series needs most, or "". A run may be in progress already.
-func (x *Series) Due(nowMs int64) RunKind { return cmp.Or(x.dueRuns(nowMs)...) }
+func (x *Series) Due(clock clustertime.Clock) RunKind { return cmp.Or(x.dueRuns(clock)...) }
 
 // dueRuns returns the runs that the series needs now, the most urgent first.
-func (x *Series) dueRuns(nowMs int64) (due []RunKind) {
+func (x *Series) dueRuns(clock clustertime.Clock) (due []RunKind) {
 	switch {
 	case x.Reclaim:
 		return []RunKind{RunReclaim}
 	case x.Request.Open():
 		return []RunKind{x.requestedRun()}
-	case x.verifyDue(nowMs): // first, because old backups matter most while no new ones can be taken
+	case x.verifyDue(clock.NowMs): // first, because old backups matter most while no new ones can be taken
 		due = append(due, RunVerify)
 	}
-	if x.backupDue(nowMs) {
+	if x.backupDue(clock) {
 		due = append(due, RunScheduled)
 	}
 	if x.Verification.Left > 0 && x.Verification.Error == "" {
@@ -83,13 +85,18 @@ func (x *Series) dueRuns(nowMs int64) (due []RunKind) {
 	return due
 }
 
-func (x *Series) backupDue(nowMs int64) bool {
+// backupDue compares readings of the local clock. So a start time that daylight saving skips is due
+// right after the gap, and one that it repeats is due only once.
+func (x *Series) backupDue(clock clustertime.Clock) bool {
+	nowMs := clock.NowMs
 	if x.Failures > 0 && !apart(nowMs, x.AttemptMs, x.retryMs()) {
 		return false
 	}
 	offsetMs := x.Start.ms()
-	startMs, _ := x.Keep.period(nowMs - offsetMs)
-	scheduled := !x.Keep.Off() && (x.ScheduledMs < startMs+offsetMs || inFuture(x.ScheduledMs, nowMs))
+	_, lengthMs := x.Keep.period(0)
+	startMs, _ := x.Keep.period(clock.Local(x.Timezone, nowMs, lengthMs) - offsetMs)
+	lastMs := clock.Local(x.Timezone, x.ScheduledMs, lengthMs)
+	scheduled := !x.Keep.Off() && (lastMs < startMs+offsetMs || inFuture(x.ScheduledMs, nowMs))
 	rested := x.ScheduledMs == 0 || apart(nowMs, x.AttemptMs, minuteMs)
 	return x.Damage.Newest || (scheduled && rested)
 }
@@ -115,12 +122,12 @@ func (x *Series) Overdue(nowMs int64) bool {
 
 // DueSeries returns the series of a repository that need a run, including those that are
 // claimed. Requests come first, then the series that have waited longest (B19).
-func (s *State) DueSeries(repository string, nowMs int64) (due []*Series) {
+func (s *State) DueSeries(repository string, clock clustertime.Clock) (due []*Series) {
 	if s.Backups().Writable(repository) != nil {
 		return nil
 	}
 	for _, x := range s.Backups().AllSeries() {
-		if x.Repository == repository && x.Due(nowMs) != "" {
+		if x.Repository == repository && x.Due(clock) != "" {
 			due = append(due, x)
 		}
 	}

@@ -89,14 +89,15 @@ type BackupPin struct {
 }
 
 const (
-	pinLifeMs = dayMs
+	// PinLifeMs is how long a restore keeps a backup from being deleted, unless it renews its pin.
+	PinLifeMs = dayMs
 	maxPins   = 16
 )
 
 // Pinned returns the runs that must not be deleted now.
 func (x *Series) Pinned(nowMs int64) (runs []string) {
 	for _, pin := range x.Pins {
-		if nowMs-pin.TimeMs < pinLifeMs {
+		if nowMs-pin.TimeMs < PinLifeMs {
 			runs = append(runs, pin.Run)
 		}
 	}

@@ -127,8 +127,9 @@ func (x *Series) accepts(kind RunKind) bool {
 }
 
 func (x *Series) restarted(s *State, timeMs int64) *Series {
-	next := &Series{ID: s.newSeriesID(x.SeriesKey, timeMs), SeriesKey: x.SeriesKey, Keep: x.Keep, Start: x.Start,
-		SinceMs: cmp.Or(x.Last.TimeMs, x.SinceMs), VerifiedMs: timeMs, Request: x.Request,
+	next := &Series{ID: s.newSeriesID(x.SeriesKey, timeMs), SeriesKey: x.SeriesKey, Keep: x.Keep,
+		SeriesStart: x.SeriesStart,
+		SinceMs:     cmp.Or(x.Last.TimeMs, x.SinceMs), VerifiedMs: timeMs, Request: x.Request,
 		Restarted: s.Has(CapBackupCare)}
 	if r := &next.Request; r.Open() && r.Delete != "" {
 		r.Ended = true

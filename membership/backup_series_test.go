@@ -109,7 +109,7 @@ func TestARequestLetsAnInterruptedBackupFinishFirst(t *testing.T) {
 	}
 	m.must(1, &BackupRequest{SeriesKey: m.series(0).SeriesKey, ID: 2})
 	for _, set := range []uint64{1, 4} {
-		commit := m.startRun(0, m.series(0).Due(backupTime.TimeMs))
+		commit := m.startRun(0, m.series(0).Due(clockAt(backupTime.TimeMs)))
 		m.must(1, commit)
 		m.must(1, &BackupEnd{RunRef: commit.RunRef})
 		m.hasSetsOf(set)
@@ -128,7 +128,7 @@ func TestADivergedSeriesIsLeftAlone(t *testing.T) {
 	m.must(1, restart)
 	m.hasSetsOf()
 	m.refuses(commit, ErrNotFound, "series")
-	if x := m.series(0); x.Committed != "" || x.Due(backupTime.TimeMs) != RunScheduled {
+	if x := m.series(0); x.Committed != "" || x.Due(clockAt(backupTime.TimeMs)) != RunScheduled {
 		t.Errorf("the new series is %+v", x)
 	}
 }
@@ -138,11 +138,12 @@ func TestRecoverySuspendsBackups(t *testing.T) {
 	m.must(1, m.startRun(0, RunScheduled))
 	s := mustRecover(t, m.s, &Recovery{Cluster: UUID{9}, Nodes: []RecoveryNode{{Name: "n9", Info: testInfo(9)}}})
 	s.syncSeries(backupTime.TimeMs)
-	if len(s.DueSeries("nas", backupTime.TimeMs))+len(s.Groups.Sets) > 0 || m.s.Backups().Writable("nas") != nil {
+	if len(s.DueSeries("nas", clockAt(backupTime.TimeMs)))+len(s.Groups.Sets) > 0 ||
+		m.s.Backups().Writable("nas") != nil {
 		t.Fatalf("after a recovery: %+v", s.Backups())
 	}
 	s, _ = s.DryRun(&RepositorySet{Repository: m.s.Backups().Repositories[0]})
-	if due := s.DueSeries("nas", backupTime.TimeMs); len(due) != 2 || due[0].ID == m.series(0).ID {
+	if due := s.DueSeries("nas", clockAt(backupTime.TimeMs)); len(due) != 2 || due[0].ID == m.series(0).ID {
 		t.Errorf("after resuming: %+v", due)
 	}
 }
@@ -180,7 +181,7 @@ func TestRunsTakeTurns(t *testing.T) {
 	m.startRun(1, RunScheduled)
 	m.refuses(m.nextRun(2, RunScheduled), ErrInUse, "2 other runs")
 	m.must(1, &BackupEnd{RunRef: failing.RunRef, Error: "timeout"})
-	if due := m.s.DueSeries("nas", backupTime.TimeMs+minuteMs); len(due) != 3 || due[2] != m.series(0) {
+	if due := m.s.DueSeries("nas", clockAt(backupTime.TimeMs+minuteMs)); len(due) != 3 || due[2] != m.series(0) {
 		t.Error("the failing series is not the last")
 	}
 	if c := m.series(1).Claim; !c.Live(m.s, c.TimeMs+minuteMs) || c.Live(m.s, c.TimeMs+ClaimLifeMs) {
@@ -202,8 +203,8 @@ func TestWhenBackupsAreDueAndOverdue(t *testing.T) {
 		{BackupKeep{Weekly: 1}, 25, RunVerify, false}, {BackupKeep{}, 9999, RunVerify, false},
 	} {
 		x := &Series{Keep: c.keep, Committed: "1", SinceMs: noon, ScheduledMs: noon, Last: LastBackup{TimeMs: noon}}
-		if now := noon + c.hours*hourMs; x.Due(now) != c.due || x.Overdue(now) != c.overdue {
-			t.Errorf("%+v: due %q, overdue %v", c, x.Due(now), x.Overdue(now))
+		if now := noon + c.hours*hourMs; x.Due(clockAt(now)) != c.due || x.Overdue(now) != c.overdue {
+			t.Errorf("%+v: due %q, overdue %v", c, x.Due(clockAt(now)), x.Overdue(now))
 		}
 	}
 	for at := time.UnixMilli(noon).UTC(); at.Year() < 2105; at = at.AddDate(0, 0, 1) {

@@ -128,6 +128,9 @@ const (
 	CapFormerHosts Capability = 16 // Access.Former
 	CapYield       Capability = 16 // History.Decided: a history that has only added bookkeeping yields
 	CapAlerts      Capability = 16 // SetAlerts; nodes share the delivery of alerts
+
+	CapScheduleZones Capability = 16 // schedules have a time zone
+	CapGrowDryRun    Capability = 16 // nodes can check a Grow without proposing it
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -49,6 +49,8 @@ type SetSchedule struct {
 	Daily  uint16 `json:"daily"`
 	Weekly uint16 `json:"weekly"`
 	Wait   bool   `json:"wait,omitempty"` // on full disks, the newest set that is older than a day stays
+
+	Timezone string `json:"timezone,omitempty"` // empty: UTC
 }
 
 // Groups holds the groups and the snapshot sets. A command replaces the slices and never modifies
@@ -408,12 +410,18 @@ type GroupSchedule struct {
 // CommandType returns the tag on the wire.
 func (*GroupSchedule) CommandType() string { return "group_schedule" }
 
-func (*GroupSchedule) needs() Capability { return CapGroups }
+func (c *GroupSchedule) needs() Capability {
+	if c.Schedule.Timezone != "" {
+		return CapScheduleZones
+	}
+	return CapGroups
+}
 
 // Text is the command line.
 func (c *GroupSchedule) Text(s *State) string {
 	return fmt.Sprintf("group schedule %s --hourly %d --daily %d --weekly %d",
-		s.Groups.Name(c.Group), c.Schedule.Hourly, c.Schedule.Daily, c.Schedule.Weekly)
+		s.Groups.Name(c.Group), c.Schedule.Hourly, c.Schedule.Daily, c.Schedule.Weekly) +
+		timezoneFlag(c.Schedule.Timezone)
 }
 
 func (k SetSchedule) sets() int { return int(k.Hourly) + int(k.Daily) + int(k.Weekly) }
@@ -425,6 +433,9 @@ func (c *GroupSchedule) apply(s *State, _ Header) Result {
 	}
 	if n := c.Schedule.sets(); n > MaxScheduledSets {
 		return void("a group's schedule keeps at most %d snapshots, not %d: %w", MaxScheduledSets, n, ErrInvalid)
+	}
+	if err := CheckTimezone(c.Schedule.Timezone); err != nil {
+		return Result{Err: err}
 	}
 	if g.Schedule.sets() == 0 {
 		g.TakenMs, g.ScheduledMs = 0, c.TimeMs // the first set is due immediately

@@ -15,6 +15,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/membership"
 	"clade/raid"
 )
@@ -127,7 +128,7 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 	}
 	if t.Expired(time.Now().UnixMilli()) {
 		return caller{}, unauthorized("token %s expired at %s; a new one: clade token create",
-			t.Name, time.UnixMilli(t.ExpiresMs).UTC().Format(time.DateTime))
+			t.Name, timetext.UTC(time.UnixMilli(t.ExpiresMs)))
 	}
 	s.mounted.presented(t)
 	return caller{role: t.Role, volumes: t.Volumes, name: fmt.Sprintf("token %s, from %s", t.Name, from)}, nil

@@ -19,6 +19,7 @@ import (
 	"clade/cluster/poll"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 const (
@@ -83,12 +84,12 @@ func (a *backupAgents) Connected() (n int) {
 	return n
 }
 
-// NowMs implements service.BackupAgents.
-func (a *backupAgents) NowMs(ctx context.Context) int64 { return a.s.node.ClusterTimeMs(ctx) }
+// Clock implements service.BackupAgents.
+func (a *backupAgents) Clock(ctx context.Context) clustertime.Clock { return a.s.node.Clock(ctx) }
 
 // Record implements service.BackupAgents.
 func (a *backupAgents) Record(ctx context.Context, c service.Stamped) error {
-	c.SetTime(a.NowMs(ctx))
+	c.SetTime(a.Clock(ctx).NowMs)
 	_, err := outcome(a.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: c}))
 	return err
 }
@@ -132,7 +133,7 @@ func (a *backupAgents) work(ctx context.Context, q *lowlevel.BackupPoll) (*lowle
 		return nil, err
 	}
 	paused := func(x *membership.Series) bool { return a.paused(ctx, state, x) }
-	work := q.Answer(state, a.s.node.Identity().Node, a.NowMs(ctx), paused)
+	work := q.Answer(state, a.s.node.Identity().Node, a.Clock(ctx), paused)
 	work.Listings = a.listings.assign(q)
 	return work, nil
 }

@@ -9,11 +9,11 @@ import (
 	"strings"
 	"time"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/events"
 	"clade/cluster/core/volref"
 	"clade/cluster/daemon/eventlog"
+	"clade/cluster/timetext"
 	"clade/membership"
 )
 
@@ -78,11 +78,11 @@ func parseEventFilter(q *api.EventQuery, now time.Time) (events.Filter, error) {
 	if q.Since == "" {
 		return f, nil
 	}
-	since, err := service.ParseSince(q.Since, now)
+	since, err := timetext.Parse(q.Since, now)
 	if err != nil {
 		return f, invalidEventQuery("since: %v", err)
 	}
-	f.SinceMs = since.UnixMilli()
+	f.SinceMs = since.First.UnixMilli()
 	return f, nil
 }
 

@@ -64,7 +64,7 @@ type BackupRepositoryUpdate struct {
 	VerifyPercent *float64 `json:"verify_percent,omitempty" minimum:"0" maximum:"100"`
 }
 
-// BackupKeep says how many backups a schedule keeps. One is taken in each shortest period, in UTC.
+// BackupKeep says how many backups a schedule keeps. One is taken in each shortest period.
 type BackupKeep struct {
 	Hourly  uint16 `json:"hourly,omitempty"`
 	Daily   uint16 `json:"daily,omitempty"`
@@ -80,7 +80,8 @@ type BackupSchedule struct {
 	Label      string     `json:"label,omitempty" doc:"KEY=VALUE or KEY. A matching volume selects its whole group"`
 	All        bool       `json:"all,omitempty"`
 	Keep       BackupKeep `json:"keep" doc:"Without counts, the schedule is removed"`
-	Start      string     `json:"start,omitempty" doc:"HH:MM in UTC, when backups start. Default: 00:00"`
+	Start      string     `json:"start,omitempty" doc:"HH:MM, when backups start. Default: 00:00"`
+	Timezone   string     `json:"timezone,omitempty" doc:"IANA time zone of the start and the periods. Default: UTC"`
 }
 
 // BackupSeries describes the backups of one volume or group in one repository.
@@ -108,7 +109,8 @@ type BackupSeries struct {
 	Restoring bool   `json:"restoring,omitempty" doc:"A restore has pinned a backup, so none is deleted"`
 	Queued    bool   `json:"queued,omitempty" doc:"A backup is waiting for others of a similar size"`
 	Idle      bool   `json:"idle,omitempty" doc:"The cluster verifies the series, but does not continue it"`
-	Start     string `json:"start,omitempty" doc:"HH:MM in UTC"`
+	Start     string `json:"start,omitempty" doc:"HH:MM"`
+	Timezone  string `json:"timezone,omitempty" doc:"IANA time zone of the start and the periods. Default: UTC"`
 
 	VerifiedMs   int64  `json:"verified_ms,omitempty" doc:"When a verification last ended without an error"`
 	VerifyError  string `json:"verify_error,omitempty" doc:"Why the backups cannot be verified"`
@@ -188,4 +190,19 @@ type BackupRestore struct {
 type BackupAgents struct {
 	Connected int   `json:"connected" doc:"How many have asked this node for work in the last seconds"`
 	NowMs     int64 `json:"now_ms,omitempty" doc:"The time by which the cluster dates backups"`
+
+	Clock *ClockHistory `json:"clock,omitempty" doc:"Present if that time has jumped, or is in doubt"`
+}
+
+// ClockHistory says how much of the cluster's time does not count for the age of a backup.
+type ClockHistory struct {
+	DoubtMs int64       `json:"doubt_ms" doc:"By how much the nodes' clocks differ, if neither side is a majority"`
+	Jumps   []ClockJump `json:"jumps"`
+}
+
+// ClockJump is a step of the cluster's time.
+type ClockJump struct {
+	AtMs      int64 `json:"at_ms"`
+	SkippedMs int64 `json:"skipped_ms" doc:"0 if the clock went back"`
+	Steps     int   `json:"steps" doc:"How many steps it sums up; 0 for a time in which the node did not run"`
 }

@@ -55,6 +55,9 @@ type Result struct {
 	Replication    *Replication `json:"replication,omitempty" doc:"The volume's replication after the action"`
 	DataAgeSeconds *float64     `json:"data_age_seconds,omitempty" doc:"Age of the data of a forced promotion"`
 
+	// Loss is set in the dry run of a change that is usually harmless, if this time it is not.
+	Loss string `json:"loss,omitempty" doc:"What cannot be undone, if anything. Have it confirmed before the change"`
+
 	// Blockers are the warnings that would stop the usual next step: a promotion after a demotion,
 	// or deleting the backups after the removal of a schedule.
 	Blockers []string `json:"blockers,omitzero" doc:"The warnings that would stop the next step, such as a promotion"`

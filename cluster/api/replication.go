@@ -119,6 +119,8 @@ type Replication struct {
 	CurrentPoint    string    `json:"current_point,omitempty" doc:"On a replica: the snapshot that it equals"`
 	Retention       Retention `json:"retention" doc:"What this side keeps while it is the replica"`
 	Transfer        *Transfer `json:"transfer,omitempty" doc:"Present while a point is in transit"`
+
+	Loss string `json:"loss,omitempty" doc:"After a dry run of new settings: the recovery points that they delete"`
 }
 
 // Diverged reports whether each side may hold writes that the other lacks.

@@ -56,4 +56,6 @@ type Schedule struct {
 	Daily  uint16 `json:"daily" required:"false"`
 	Weekly uint16 `json:"weekly" required:"false"`
 	Wait   bool   `json:"wait" required:"false" doc:"On full disks, keep a day-old snapshot and let writes wait"`
+
+	Timezone string `json:"timezone,omitempty" doc:"Days and weeks begin in this IANA time zone. Default: UTC"`
 }

@@ -134,6 +134,12 @@ type VolumeUpdate struct {
 	Strict        *bool  `json:"strict,omitempty" doc:"Check the lease with the disks before each read"`
 }
 
+// GrowthSpec describes a growth, for its dry run.
+type GrowthSpec struct {
+	SizeBytes uint64   `json:"size_bytes" doc:"The new size"`
+	Disks     []uint32 `json:"disks,omitempty" maxItems:"2048" doc:"Grow only onto these disks"`
+}
+
 // LimitUpdate changes a QoS limit. An omitted value is kept, and 0 removes the limit.
 type LimitUpdate struct {
 	IOPS *uint32  `json:"iops,omitempty" doc:"Requests per second; 0 removes the limit"`

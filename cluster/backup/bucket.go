@@ -19,6 +19,7 @@ import (
 	"github.com/minio/minio-go/v7"
 
 	"clade/cluster/resolve"
+	"clade/cluster/timetext"
 )
 
 const (
@@ -236,7 +237,7 @@ func (b *bucket) delete(ctx context.Context, name string) error {
 		case Temporary(unknown) && b.locking:
 			return unknown
 		case has.until.After(time.Now()):
-			return fmt.Errorf("%s is %w until %s", name, ErrLocked, has.until.UTC().Format(time.RFC3339))
+			return fmt.Errorf("%s is %w until %s", name, ErrLocked, timetext.UTC(has.until))
 		}
 		return err
 	}

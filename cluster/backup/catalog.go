@@ -12,6 +12,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/api"
+	"clade/cluster/timetext"
 )
 
 // Backup is a manifest without its layers and retained runs, and what is known about its state.
@@ -35,7 +36,7 @@ type Series struct {
 	lastRun string
 }
 
-func stamp(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
+func stamp(t time.Time) string { return timetext.Exact(t.UTC()) }
 
 // Stamp returns the text that selects this backup in NAME@TIME: its time, or else its run.
 func (b Backup) Stamp() string {

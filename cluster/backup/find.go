@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 )
 
 // Query selects backups. Empty fields match all.
@@ -41,20 +42,11 @@ func (m *Manifest) Volume(name string) *Volume {
 // ParseTime returns the last instant that a time covers: a date covers its whole day. Times without
 // a zone are in UTC.
 func ParseTime(text string) (time.Time, error) {
-	for layout, length := range map[string]time.Duration{
-		time.DateOnly: day, "2006-01-02T15:04": time.Minute, "2006-01-02T15:04:05": time.Second,
-	} {
-		if strings.Contains(text, ".") {
-			length = time.Millisecond
-		}
-		for _, zone := range []string{"", "Z07:00"} {
-			if t, err := time.Parse(layout+zone, strings.Replace(text, " ", "T", 1)); err == nil {
-				return t.Add(length - time.Nanosecond), nil
-			}
-		}
+	span, err := timetext.Parse(text, time.Now().UTC())
+	if err != nil {
+		return time.Time{}, refusal.New("use a time from clade backup list or clade events", "%v", err)
 	}
-	return time.Time{}, refusal.New("use a time from clade backup list, or one like 2026-03-01 or 2026-03-01T14:30",
-		"%q is not a time", text)
+	return span.Last, nil
 }
 
 // Find returns the one backup that a query selects. It never guesses: it fails if the name belongs

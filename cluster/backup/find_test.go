@@ -38,7 +38,7 @@ func TestFind(t *testing.T) {
 		{Volume: "db", Time: "2026-03-02T13:00:00+01:00"}: "a@2",
 		{Volume: "db", Time: "2026-03-28T12:00:00.005Z"}:  "b@28",
 		{Volume: "db", Time: "2026-02-01"}:                "no backup",
-		{Volume: "db", Time: "monday"}:                    "not a time",
+		{Volume: "db", Time: "monday"}:                    "nor a time",
 		{Volume: "web"}:                                   "or --series d",
 		{Volume: "web", Series: "c"}:                      "c@1",
 		{Volume: "web", Serial: "2"}:                      "c@1",

@@ -10,6 +10,9 @@ import (
 	"time"
 
 	"github.com/RoaringBitmap/roaring/v2/roaring64"
+
+	"clade/cluster/timetext"
+	"clade/raid/clustertime"
 )
 
 // Source is a snapshot of one volume.
@@ -47,6 +50,8 @@ type Job struct {
 
 	// ClockOffset is how far the cluster's clock, which times expiry, is ahead of this machine's.
 	ClockOffset time.Duration
+	// Clock has the jumps of the cluster's time. Its own time is ignored.
+	Clock clustertime.Clock
 
 	// Progress is optional. It is called often, also when only a request has advanced.
 	Progress func(Progress)
@@ -54,6 +59,13 @@ type Job struct {
 	Admit func(ctx context.Context, bytes uint64) error
 	// Commit records the run in the cluster. It must fail if a later run has begun (B3).
 	Commit func(context.Context, *Result) error
+}
+
+// clock returns the cluster's present time.
+func (job *Job) clock() clustertime.Clock {
+	clock := job.Clock.At(time.Now().Add(job.ClockOffset).UnixMilli())
+	clock.Zones = timetext.OffsetMs
+	return clock
 }
 
 // Result describes a finished run.
@@ -109,7 +121,7 @@ func (r *Repository) Run(ctx context.Context, job Job) (*Result, error) {
 		m.Site = member.Site
 	}
 	own := Retained{Run: x.result.Run, Time: m.Time, Manual: m.Manual}
-	m.Retained = job.Keep.apply(append(x.history(ctx), own), time.Now().Add(job.ClockOffset).UTC())
+	m.Retained = job.Keep.apply(append(x.history(ctx), own), job.clock())
 	if err := x.commit(ctx, &m); err != nil {
 		return nil, err
 	}

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"clade/raid/clustertime"
 )
 
 func wantError(t testing.TB, err, want error) {
@@ -161,7 +163,7 @@ func TestRetentionCountsPeriodsThatHaveBackups(t *testing.T) {
 	var list []Retained
 	take := func(at time.Time, manual bool) (kept []string) {
 		list = append(list, Retained{Run: at.Format("06-01-02T15"), Time: at, Manual: manual})
-		list = Keep{Hourly: 1, Daily: 2, Weekly: 2, Monthly: 3}.apply(list, at)
+		list = Keep{Hourly: 1, Daily: 2, Weekly: 2, Monthly: 3}.apply(list, clustertime.Clock{NowMs: at.UnixMilli()})
 		for _, b := range list {
 			if b.Expired.IsZero() {
 				kept = append(kept, b.Run)
@@ -303,6 +305,37 @@ func TestAnOversizedGroupFailsBeforeAnyRead(t *testing.T) {
 		f.row.Members = append(f.row.Members, Member{Volume: v, Source: unreadable(size)})
 		if _, err := f.Run(t.Context(), f.job()); !strings.Contains(fmt.Sprint(err), want) {
 			t.Errorf("got %v, want %q", err, want)
+		}
+	}
+}
+
+func TestAJumpOfTheClockNeitherExpiresNorDeletesBackups(t *testing.T) {
+	start := time.Date(2026, 1, 1, 12, 0, 0, 0, time.UTC)
+	later := start.AddDate(1, 0, 0)
+	list := []Retained{{Run: "expired", Time: start.Add(-2 * day), Expired: start},
+		{Run: "yesterday", Time: start.Add(-day)}, {Run: "today", Time: start}, {Run: "jumped", Time: later}}
+	clock := clustertime.Clock{NowMs: later.UnixMilli()}
+	if got := (Keep{Daily: 2}).apply(list, clock); len(got) != 3 || got[0].Expired.IsZero() {
+		t.Errorf("after a real year: %v", got)
+	}
+	clock.Jumps = []clustertime.Jump{{AtMs: clock.NowMs, SkippedMs: later.Sub(start).Milliseconds(), Steps: 1}}
+	if got := (Keep{Daily: 2}).apply(list, clock); !slices.Equal(got, list) {
+		t.Errorf("after a jump: %v", got)
+	}
+	clock.NowMs = start.AddDate(-1, 0, 0).UnixMilli()
+	if got := (Keep{Daily: 2}).apply(list, clock); len(got) != 4 {
+		t.Errorf("after a jump back: %v", got)
+	}
+}
+
+func TestRetentionCountsTheDaysOfItsZone(t *testing.T) {
+	// 01:30 in Berlin falls twice on one day in UTC when daylight saving time begins.
+	first := time.Date(2027, 3, 28, 0, 30, 0, 0, time.UTC)
+	list := []Retained{{Run: "28", Time: first}, {Run: "29", Time: first.Add(23 * time.Hour)},
+		{Run: "30", Time: first.Add(47 * time.Hour)}}
+	for zone, want := range map[string][]string{"": {"29"}, "Europe/Berlin": nil} {
+		if got := (Keep{Daily: 7, Timezone: zone}).surplus(list, new(Job).clock()); !slices.Equal(got, want) {
+			t.Errorf("in %q, %v are surplus", zone, got)
 		}
 	}
 }

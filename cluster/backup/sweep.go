@@ -119,7 +119,7 @@ func (r *Repository) Reclaim(ctx context.Context, job Job, pending uint64) (*Res
 	if err := x.deleteExcept(ctx, needed); err != nil && !errors.Is(err, ErrLocked) {
 		return nil, err
 	}
-	surplus := job.Keep.surplus(x.markDamaged(ctx, slices.Clone(x.previous.Retained)))
+	surplus := job.Keep.surplus(x.markDamaged(ctx, slices.Clone(x.previous.Retained)), job.clock())
 	if len(surplus) == 0 {
 		return &x.result, nil
 	}

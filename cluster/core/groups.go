@@ -30,7 +30,7 @@ func (d *groupDuty) follow(leads bool, s *membership.State, out *outlet) {
 }
 
 func groupsNow(nowNs int64, book *peerBook, s *membership.State) groups.Now {
-	return groups.Now{Ns: nowNs, WallMs: book.clusterTimeMs(nowNs), State: s}
+	return groups.Now{Ns: nowNs, Clock: book.readClock(nowNs), State: s}
 }
 
 // mayAskGroup returns why a request cannot be passed to the coordinator.

@@ -20,6 +20,7 @@ type peerBook struct {
 	hosts   recentHosts
 	seen    sightings
 	machine Machine // what this node reports about its own machine
+	clock   clusterClock
 }
 
 type peerRow struct {

@@ -53,6 +53,7 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 		Notes: slices.Clone(n.disks.notes),
 		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
+	w.Zones = n.book.clock.zones
 	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs
 	w.Log = report.OwnLog{LogTimes: n.lease.Log.Times(nowNs), Hangs: n.standsAside()}
 	w.Conflicts = shelfConflicts(&n.san, nowNs)

@@ -242,7 +242,7 @@ func (n *Node) volumeDeleted(v *volume) {
 
 // runOwners executes the effects of all owners.
 func (n *Node) runOwners() {
-	n.front.Known.WallNs = n.book.machine.WallNs
+	n.front.Known.Clock, n.front.Known.ClockNs = n.book.readClock(n.now), n.now
 	for v := range n.vols.ready(n.front) {
 		n.front.Step(v.Volume)
 		if v.Owner == nil {

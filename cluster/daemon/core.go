@@ -34,6 +34,7 @@ func (r *Runtime) core() {
 			}
 			r.followSlew(clock.SlewPercent())
 			r.node.Machine().WallNs = clock.Wall().UnixNano() - began
+			r.clock.file.follow(r.node.ClockRecord(began))
 			if bad, ok := r.peers.links.Look(began, r.peers.conns); ok {
 				r.node.Machine().Links = bad
 				r.node.Machine().Saturation = r.saturation(began)
@@ -88,6 +89,7 @@ type clockChecks struct {
 	watch    clock.Watch
 	lookedNs int64
 	slew     int64 // clock.SlewPercent
+	file     clockFile
 }
 
 // nextSleep is what the last turns have decided about the core loop's next sleep.

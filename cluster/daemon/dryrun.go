@@ -83,7 +83,7 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 		*membership.GroupDelete, *membership.SetDelete, *membership.DiskRemove, *membership.Force,
 		*membership.DiskSetState, *membership.DiskForget, *membership.NodeKey, *membership.HostRemove,
 		*membership.TokenRevoke, *membership.HostAdd, *membership.GroupRemove, *membership.GroupSchedule,
-		*membership.ShelfRetire, *membership.DiskDismiss, *membership.KeepSide:
+		*membership.ShelfRetire, *membership.DiskDismiss, *membership.KeepSide, *membership.Grow:
 	default: // Runtime.Command or the leader may check more than the state does
 		err = refusal.New("", "the command %s has no dry run", c.CommandType())
 	}

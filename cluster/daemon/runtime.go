@@ -275,6 +275,7 @@ func (r *Runtime) newNode(caught bool) error {
 
 // start starts all goroutines; see the package comment.
 func (r *Runtime) start() {
+	r.keepTime()
 	r.wg.Go(r.store.run)
 	r.events.Start()
 	r.mesh.Start(r.id.Seeds, r.cfg.Peers)

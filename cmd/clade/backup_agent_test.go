@@ -34,6 +34,9 @@ var backupStages = []stage{
 				`POST /v1/backup-schedules {"repository":"nas","all":true,"keep":{"daily":1}}`),
 			refused("backup delete db --all --yes", ""),
 			accepted("backup schedule db --daily 1", ""),
+			refused("backup repository set off --mbps 5", `PATCH /v1/backup-repositories/off {"mbps":5}`),
+			accepted("backup repository set nas --mbps 500", `PATCH /v1/backup-repositories/nas {"mbps":500}`),
+			refused("backup repository add nas $WORK/other --key-file $WORK/other.key", ""),
 			accepted("backup schedule --all --off", ""),
 			accepted("backup delete db --all --yes", ""),
 		}},
@@ -44,6 +47,7 @@ var backupStages = []stage{
 			accepted("", "DELETE /v1/backup-idle-series/$SERIES"),
 			accepted("backup repository remove nas --yes", "DELETE /v1/backup-repositories/nas"),
 			refused("backup repository remove nas --yes", "DELETE /v1/backup-repositories/nas"),
+			accepted(addNAS, ""),
 		}},
 }
 

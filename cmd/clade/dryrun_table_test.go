@@ -34,6 +34,8 @@ var volumeStages = []stage{
 		refused("volume create db --size 4MiB", ""),
 		refused("volume create large --size 1TiB", ""),
 		accepted("volume create small --size 1MiB", ""),
+		refused("volume grow small --size 1TiB", ""),
+		accepted("volume grow small --size +1MiB", ""),
 		accepted("volume delete small --yes", ""),
 		refused("volume delete db --yes", "DELETE /v1/volumes/db"), // it has a clone
 		refused("snapshot delete db@a --yes", "DELETE /v1/volumes/db/snapshots/a"),

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"strings"
+	_ "time/tzdata" // for schedules and TZ on systems without a zone database
 
 	"github.com/spf13/cobra"
 

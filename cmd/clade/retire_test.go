@@ -30,7 +30,7 @@ func TestAFailedNodeRetiresAlthoughOneVolumeNeedsAllNodes(t *testing.T) {
 
 	s.wait("n1", "any one node may stop now")
 	s.stop("n3")
-	s.wait("n1", "clade disk evacuate 3")
+	s.wait("n1", "the rebuild of disk 3")
 	expect("disk evacuate 3 --dry-run", "e7.2: 4.0 MiB from disk 3 to disk 1", "e7.1 (2+1) needs disks on 3 nodes")
 	expect("node retire n3", "e7.2: 4.0 MiB from disk 3 to disk 1", "e7.1 (2+1) needs disks on 3 nodes",
 		"is being retired")

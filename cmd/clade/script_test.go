@@ -128,10 +128,9 @@ var varying = []struct {
 	{regexp.MustCompile(`(?m)^note: node \w+ gets too little CPU time.*\n  -> .*\n`), ""},
 	{regexp.MustCompile(`(?m)^note: (to be told of failures|alerts have no target.*\n  -> ).*\n`), ""},
 	{regexp.MustCompile(`(?m)^(note: slow system disks.*\n  -> |Bottleneck: ).*\n`), ""},
-	{regexp.MustCompile(` since [0-9]{2}:[0-9]{2}\b`), " since TIME"},
-	{regexp.MustCompile(`\d{8}-\d{6}|\d{4}-\d\d-\d\d \d\d:\d\d:\d\d(  | UTC)`), "TIME$1"}, // of snapshots
-	{regexp.MustCompile(`its \d+ snapshots`), "its N snapshots"},                          // a schedule takes one more when the hour turns
-	{regexp.MustCompile(` written [0-9-]+ [0-9:]+`), " written TIME"},
+	{regexp.MustCompile(`\d{8}-\d{6}|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d(Z|[+-]\d\d:\d\d)`), "TIME"},
+	{regexp.MustCompile(`TAKEN +`), "TAKEN  "},                   // the width of times depends on the zone
+	{regexp.MustCompile(`its \d+ snapshots`), "its N snapshots"}, // a schedule takes one more when the hour turns
 }
 
 // lines runs command lines, and returns them with what they print.

@@ -112,7 +112,7 @@ func (d *dialogue) runs(node, typed, want string) {
 
 var (
 	size     = regexp.MustCompile(`[\d.]+ [MG]iB`)
-	aTime    = regexp.MustCompile(`\d{4}-\d\d-\d\d \d\d:\d\d:\d\d|since \d\d:\d\d`)
+	aTime    = regexp.MustCompile(`\d{4}-\d\d-\d\dT[\d:.]+(Z|[+-]\d\d:\d\d)`)
 	question = regexp.MustCompile(`(?:type (its name|\S+): |\[y/N\] )$`)
 	progress = regexp.MustCompile(`(?mi)^waiting for .*$`)
 	invited  = regexp.MustCompile(`clade join (\S+)`)

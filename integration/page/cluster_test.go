@@ -180,6 +180,13 @@ func (c *console) grow(t *testing.T) {
 	c.begin(t, "#volume", "Grow", "size", "+4MiB")
 	c.finish(t)
 	c.volume(t, "it has grown", func(v *report.VolumeStatus) bool { return v.SizeBytes == 20<<20 })
+	c.begin(t, "#volume", "Grow", "size", "20TiB")
+	c.submit(t)
+	c.holds(t, `document.querySelector("#dialog-loss").textContent.includes("capacity for only")`)
+	c.fill(t, "#dialog [name=size]", "20GiB") // another value needs another question
+	c.holds(t, `document.querySelector("#dialog-loss").hidden`)
+	c.click(t, "#dialog button.plain")
+	c.volume(t, "it has not grown again", func(v *report.VolumeStatus) bool { return v.SizeBytes == 20<<20 })
 }
 
 func (c *console) limit(t *testing.T) {
@@ -259,6 +266,12 @@ func (c *console) snapshots(t *testing.T) {
 	c.begin(t, "#snapshots", "Schedule", "daily", "7")
 	c.finish(t)
 	c.shows(t, "#snapshots h2 .quiet", "the schedule keeps 7 daily")
+	c.holds(t, `/auto-.*T[\d:]{8}(Z|[+-]\d\d:\d\d)/.test(document.querySelector("#snapshots").textContent)`)
+	c.begin(t, "#snapshots", "Schedule", "daily", "1", "timezone", "Asia/Tokyo")
+	c.submit(t)
+	c.holds(t, `document.querySelector("#dialog-loss").textContent.includes("permanently deletes")`)
+	c.finish(t)
+	c.shows(t, "#snapshots h2 .quiet", "the schedule keeps 1 daily")
 }
 
 func (c *console) delete(t *testing.T) {

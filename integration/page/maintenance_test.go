@@ -36,7 +36,7 @@ func (c *console) events(t *testing.T) {
 
 func (c *console) tokens(t *testing.T) {
 	c.visit(t, "tokens")
-	c.begin(t, "#tokens", "Create token", "name", "grafana", "role", "metrics", "days", "90")
+	c.begin(t, "#tokens", "Create token", "name", "grafana", "role", "metrics", "expires", "90d")
 	c.finish(t)
 	c.holds(t, `document.querySelector("#dialog[open] code").textContent.startsWith("clade_")`)
 	c.finish(t)

@@ -16,7 +16,8 @@ import (
 type layer struct{ dir, imports string }
 
 // base is what every directory of cluster may import.
-const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll cluster/resolve "
+const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll cluster/resolve " +
+	"cluster/timetext "
 
 // layers lists the tree from the bottom up. The longest matching directory applies to a package.
 var layers = []layer{
@@ -27,6 +28,7 @@ var layers = []layer{
 	{"cluster/api", ""},
 	{"cluster/poll", ""},
 	{"cluster/resolve", ""},
+	{"cluster/timetext", ""},
 	{"cluster/refusal", "membership"},
 	{"cluster/core", base},
 	{"cluster/mesh/tlsauth", ""},

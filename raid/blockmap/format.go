@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"encoding/binary"
 	"errors"
+	"strings"
 
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 // The on-disk format. Numbers are little-endian. The first part of the pool begins with the head,
@@ -121,6 +123,7 @@ const (
 	atTrend    = 168
 
 	atCopyDiscarded = 200 // only set at feature level 10, because earlier releases do not preserve it
+	atTimezone      = 208 // likewise, at level 16; padded with zeros
 )
 
 var errNoMap = errors.New("the volume's block map is damaged: its first block is invalid")
@@ -142,6 +145,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint64(b[atTaken:], uint64(h.taken))
 	le.PutUint64(b[atWritten:], h.written)
 	h.keep.encode(b[atKeep:])
+	copy(b[atTimezone:][:clustertime.ZoneBytesMax], h.keep.Timezone)
 	copy(b[atCopyID:], h.copying.ID[:])
 	copy(b[atCopyBase:], h.copying.Base[:])
 	le.PutUint64(b[atCopyDone:], h.copying.Done)
@@ -179,6 +183,7 @@ func (h *head) decode(b []byte, c *Config) error {
 	}
 	h.hints = hints(b[atHints:])
 	h.keep.decode(b[atKeep:])
+	h.keep.Timezone = strings.TrimRight(string(b[atTimezone:][:clustertime.ZoneBytesMax]), "\x00")
 	h.copying = Copy{ID: [16]byte(b[atCopyID:]), Base: [16]byte(b[atCopyBase:]), Done: le.Uint64(b[atCopyDone:]),
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])

@@ -76,7 +76,7 @@ func init() {
 				have = append(have, Snapshot{Gen: 2 + i, Flags: Received, TimeMs: int64(2+i) * dayMs,
 					ArrivedS: 2*dayMs/1000 + 5*i})
 			}
-			if gen, _ := (Schedule{Daily: 2}).SurplusPoint(have); gen != 3 {
+			if gen, _ := (Schedule{Daily: 2}).SurplusPoint(clockAt(0), have); gen != 3 {
 				return "forged dates expire a replica's history"
 			}
 			return ""

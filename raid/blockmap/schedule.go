@@ -3,12 +3,15 @@ package blockmap
 import (
 	"encoding/binary"
 	"slices"
+
+	"clade/raid/clustertime"
 )
 
 // Schedule says how many snapshots are taken and kept automatically. The zero value takes none.
 type Schedule struct {
 	Hourly, Daily, Weekly uint16
-	Wait                  bool // when space runs out, keep the newest snapshot older than a day, and let writes wait
+	Wait                  bool   // when space runs out, keep the newest snapshot older than a day, and let writes wait
+	Timezone              string // IANA name of the zone in which periods begin; empty: UTC
 }
 
 const (
@@ -31,11 +34,13 @@ func (s *Schedule) encode(b []byte) {
 }
 
 func (s *Schedule) decode(b []byte) {
-	*s = Schedule{binary.LittleEndian.Uint16(b), binary.LittleEndian.Uint16(b[2:]), binary.LittleEndian.Uint16(b[4:]), b[6] == 1}
+	le := binary.LittleEndian
+	*s = Schedule{Hourly: le.Uint16(b), Daily: le.Uint16(b[2:]), Weekly: le.Uint16(b[4:]), Wait: b[6] == 1}
 }
 
-// period returns the hour, day or week (UTC) that contains a time.
-func period(ms, length int64) int64 {
+// period returns the hour, day or week that contains a time.
+func (s Schedule) period(clock clustertime.Clock, ms, length int64) int64 {
+	ms = clock.Local(s.Timezone, ms, length)
 	if length == weekMs {
 		ms -= monday
 	}
@@ -57,25 +62,33 @@ func (s Schedule) shortest() int64 {
 	return weekMs
 }
 
+// LongestMs returns how far back the schedule's snapshots reach, but at least an hour.
+func (s Schedule) LongestMs() int64 {
+	return max(int64(s.Hourly)*hourMs, int64(s.Daily)*dayMs, int64(s.Weekly)*weekMs, hourMs)
+}
+
 // Due reports whether a snapshot is due: the last scheduled snapshot, even if it has been deleted,
 // belongs to another period. After a pause only one snapshot is taken, not all that were missed.
 // None is due while the volume is full, because it would have to be deleted immediately.
-func (s Schedule) Due(nowMs, lastMs int64, full bool) bool {
-	return !s.Off() && !full && (lastMs == 0 || period(lastMs, s.shortest()) != period(nowMs, s.shortest()))
+func (s Schedule) Due(clock clustertime.Clock, lastMs int64, full bool) bool {
+	if s.Off() || full {
+		return false
+	}
+	return lastMs == 0 || s.period(clock, lastMs, s.shortest()) != s.period(clock, clock.NowMs, s.shortest())
 }
 
 // Surplus returns the scheduled snapshot to delete after a new one was taken; ok is false if there
 // is none. The schedule keeps the first snapshot of each of the most recent hours, days and weeks
-// that have snapshots. It counts each period once and returns at most one snapshot, so neither a
-// clock jump nor clock skew between owners can empty the list.
-func (s Schedule) Surplus(have []Snapshot) (gen uint32, ok bool) {
-	return s.surplus(scheduled(have))
+// that have snapshots. It counts each period once, so a pause cannot empty the list, and it keeps
+// extra periods after a jump of the clock.
+func (s Schedule) Surplus(clock clustertime.Clock, have []Snapshot) (gen uint32, ok bool) {
+	return s.surplus(clock, scheduled(have))
 }
 
 // SurplusPoint is Surplus for the recovery points of a replica. It goes by the times at which they
 // arrived, because the primary could forge the times at which they were taken. Pinned points count
 // for their periods, and are passed over.
-func (s Schedule) SurplusPoint(have []Snapshot) (gen uint32, ok bool) {
+func (s Schedule) SurplusPoint(clock clustertime.Clock, have []Snapshot) (gen uint32, ok bool) {
 	var list []Snapshot
 	for _, x := range slices.Backward(have) {
 		x.TimeMs = int64(x.ArrivedS) * 1000
@@ -83,19 +96,20 @@ func (s Schedule) SurplusPoint(have []Snapshot) (gen uint32, ok bool) {
 			list = append(list, x)
 		}
 	}
-	return s.surplus(list)
+	return s.surplus(clock, list)
 }
 
 // surplus returns the oldest snapshot of a list, newest first, that the schedule does not keep.
-func (s Schedule) surplus(list []Snapshot) (gen uint32, ok bool) {
+func (s Schedule) surplus(clock clustertime.Clock, list []Snapshot) (gen uint32, ok bool) {
 	kept := map[uint32]bool{}
 	for _, p := range []struct {
 		length int64
 		n      uint16
 	}{{hourMs, s.Hourly}, {dayMs, s.Daily}, {weekMs, s.Weekly}} {
 		first := map[int64]uint32{} // by period
+		count := int(p.n) + clock.ExtraPeriods(int(p.n), p.length)
 		for _, x := range list {
-			if at := period(x.TimeMs, p.length); first[at] != 0 || len(first) < int(p.n) {
+			if at := s.period(clock, x.TimeMs, p.length); first[at] != 0 || len(first) < count {
 				first[at] = x.Gen
 			}
 		}

@@ -3,6 +3,8 @@ package blockmap
 import (
 	"slices"
 	"testing"
+
+	"clade/raid/clustertime"
 )
 
 // play runs a schedule from one time to another, in steps of ten minutes.
@@ -16,13 +18,13 @@ func play(s Schedule, have []Snapshot, from, to int64) []Snapshot {
 		last = have[n-1].TimeMs
 	}
 	for now := from; now < to; now += hourMs / 6 {
-		if !s.Due(now, last, false) {
+		if !s.Due(clockAt(now), last, false) {
 			continue
 		}
 		last = now
 		gen++
 		have = append(have, Snapshot{Gen: gen, TimeMs: now, Flags: Scheduled})
-		if g, ok := s.Surplus(have); ok {
+		if g, ok := s.Surplus(clockAt(now), have); ok {
 			have = slices.DeleteFunc(have, func(x Snapshot) bool { return x.Gen == g })
 		}
 	}
@@ -53,14 +55,14 @@ func TestSchedule(t *testing.T) {
 	if jumped := play(s, have, 0, 3*hourMs); len(jumped) < len(have) {
 		t.Errorf("a clock that was set back has deleted %d snapshots", len(have)-len(jumped))
 	}
-	if (Schedule{}).Due(start, 0, false) || s.Due(start, 0, true) {
+	if (Schedule{}).Due(clockAt(start), 0, false) || s.Due(clockAt(start), 0, true) {
 		t.Error("without a schedule, or without space, a snapshot is taken")
 	}
 }
 
 // The volume alternates between two owners, and one owner's clock is still in the previous week.
 func TestClocksThatDifferKeepTheOldSnapshots(t *testing.T) {
-	s, midnight := Schedule{Daily: 7, Weekly: 4}, period(start, weekMs)*weekMs+monday+8*weekMs
+	s, midnight := Schedule{Daily: 7, Weekly: 4}, Schedule{}.period(clockAt(0), start, weekMs)*weekMs+monday+8*weekMs
 	before := play(s, nil, midnight-8*weekMs, midnight+1)
 	have := slices.Clone(before)
 	for range 10 {
@@ -119,7 +121,7 @@ func TestAReenabledScheduleStartsImmediately(t *testing.T) {
 	s, weekly := newStraight(t, hundred), Schedule{Weekly: 4}
 	set := func(keep Schedule) (due bool) {
 		s.ask(func(t uint64) { s.m.Snapshots.SetSchedule(t, keep) })
-		return keep.Due(start+1, s.ask(s.m.Snapshots.List).TakenMs, false)
+		return keep.Due(clockAt(start+1), s.ask(s.m.Snapshots.List).TakenMs, false)
 	}
 	set(weekly)
 	s.ask(func(t uint64) {
@@ -130,5 +132,32 @@ func TestAReenabledScheduleStartsImmediately(t *testing.T) {
 	}
 	if set(Schedule{}); !set(weekly) {
 		t.Error("the first snapshot waits for next week")
+	}
+}
+
+func clockAt(nowMs int64) clustertime.Clock { return clustertime.Clock{NowMs: nowMs} }
+
+func TestDaysBeginInTheSchedulesZone(t *testing.T) {
+	const midnight = start - start%dayMs // in UTC; daylight saving time ends an hour later
+	clock := clustertime.Clock{Zones: func(_ string, ms int64) int64 {
+		if ms < midnight+hourMs {
+			return 2 * hourMs
+		}
+		return hourMs
+	}}
+	hours := func(s Schedule, from, to int64) (due []int64) {
+		last := midnight + from*hourMs
+		for now := last; now <= midnight+to*hourMs; now += hourMs / 4 {
+			if s.Due(clock.At(now), last, false) {
+				due, last = append(due, (now-midnight)/hourMs), now
+			}
+		}
+		return due
+	}
+	if got := hours(Schedule{Daily: 7, Timezone: "z"}, -12, 48); !slices.Equal(got, []int64{-2, 23, 47}) {
+		t.Errorf("daily snapshots at the hours %v", got)
+	}
+	if got := hours(Schedule{Hourly: 7, Timezone: "z"}, -1, 2); !slices.Equal(got, []int64{0, 1, 2}) {
+		t.Errorf("hourly snapshots at the hours %v", got)
 	}
 }

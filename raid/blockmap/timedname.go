@@ -12,8 +12,8 @@ func TimedName(prefix string, nowMs int64, taken func(name string) bool) string 
 	return name
 }
 
-// TimeText writes a Unix time as 2026-12-25 18:30:00 UTC.
-func TimeText(ms int64) string { return formatTime("%d-%02d-%02d %02d:%02d:%02d UTC", ms) }
+// TimeText writes a Unix time as 2026-12-25T18:30:00Z, like package timetext.
+func TimeText(ms int64) string { return formatTime("%d-%02d-%02dT%02d:%02d:%02dZ", ms) }
 
 // stamp writes a time in ms since 1970 as 20261225-183000, in UTC.
 func stamp(ms int64) string { return formatTime("%d%02d%02d-%02d%02d%02d", ms) }

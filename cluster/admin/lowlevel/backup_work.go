@@ -7,15 +7,16 @@ import (
 	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 // Answer returns the work that a node offers to the agent. paused reports whether the owners of a
 // series' volumes would refuse a snapshot now.
-func (q *BackupPoll) Answer(state *membership.State, node raid.NodeID, nowMs int64,
+func (q *BackupPoll) Answer(state *membership.State, node raid.NodeID, clock clustertime.Clock,
 	paused func(*membership.Series) bool) *BackupWork {
 	b := state.Backups()
 	out := &BackupWork{Cluster: report.UUIDText(state.ID()), ClusterName: state.Name, FeatureLevel: state.FeatureLevel,
-		Versions: map[string]uint64{}, Checks: map[string]*membership.AgentCheck{}}
+		Versions: map[string]uint64{}, Checks: map[string]*membership.AgentCheck{}, Clock: clock}
 	ids := append([]membership.UUID{state.Cluster}, state.Recoveries.Ancestors...)
 	for _, id := range ids[:len(ids)-1] {
 		out.Ancestors = append(out.Ancestors, report.UUIDText(id))
@@ -29,7 +30,7 @@ func (q *BackupPoll) Answer(state *membership.State, node raid.NodeID, nowMs int
 	}
 	for _, r := range b.Repositories {
 		out.Versions[r.Name] = r.Version
-		out.Runs = append(out.Runs, q.dueRuns(state, &r, nowMs, paused)...)
+		out.Runs = append(out.Runs, q.dueRuns(state, &r, clock, paused)...)
 		check := b.Check(r.Name, node, q.Host)
 		passed := check != nil && check.Done && check.Error == ""
 		if !passed && q.Request == 0 && state.Has(membership.CapBackupCare) {
@@ -40,12 +41,12 @@ func (q *BackupPoll) Answer(state *membership.State, node raid.NodeID, nowMs int
 }
 
 // dueRuns returns as many runs as the repository's lanes can take.
-func (q *BackupPoll) dueRuns(state *membership.State, r *membership.Repository, nowMs int64,
+func (q *BackupPoll) dueRuns(state *membership.State, r *membership.Repository, clock clustertime.Clock,
 	paused func(*membership.Series) bool) (runs []DueRun) {
 	lanes := state.Lanes(r.Name, "")
-	for _, x := range state.DueSeries(r.Name, nowMs) {
+	for _, x := range state.DueSeries(r.Name, clock) {
 		wanted := q.Request == 0 || (x.Request.ID == q.Request && x.Request.Open())
-		kind := lanes.Next(x, nowMs)
+		kind := lanes.Next(x, clock)
 		if !wanted || x.Claim.Held(state) || kind == "" || (kind == membership.RunScheduled && paused(x)) {
 			continue
 		}

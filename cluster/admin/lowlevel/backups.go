@@ -5,6 +5,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/membership"
+	"clade/raid/clustertime"
 )
 
 // The routes of backup agents. They are not meant for scripts.
@@ -40,8 +41,9 @@ type BackupWork struct {
 	Runs        []DueRun                   `json:"runs,omitempty"`
 	Restores    []membership.BackupRestore `json:"restores,omitempty"`
 
-	Listings     []ListingJob `json:"listings,omitempty"`
-	FeatureLevel int          `json:"feature_level,omitempty"`
+	Listings     []ListingJob      `json:"listings,omitempty"`
+	FeatureLevel int               `json:"feature_level,omitempty"`
+	Clock        clustertime.Clock `json:"clock,omitzero"`
 	// Checks has the agent's last check, or nil, for each repository that it has yet to pass.
 	Checks map[string]*membership.AgentCheck `json:"checks,omitempty"`
 }

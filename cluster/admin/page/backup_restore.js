@@ -2,7 +2,7 @@
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
-import { bytes, clade, moment } from "./format.js";
+import { bytes, clade, moment, zonelessNote } from "./format.js";
 import { action, actionsColumn, badge, card, clipped, quiet, search, table } from "./widgets.js";
 
 /** @param {...string} which a repository, and perhaps a series */
@@ -70,7 +70,7 @@ const listTable = (repository, backups) =>
     backups,
     [
       { title: "Volume", sort: (b) => b.volume ?? "", cell: (b) => clipped(b.volume) },
-      { title: "Time (UTC)", sort: (b) => b.time, cell: (b) => b.time.replace(/T(.{8}).*/, " $1") },
+      { title: "Time", sort: (b) => b.time, cell: (b) => (b.time.includes("T") ? moment(Date.parse(b.time)) : b.time) },
       { title: "Group", look: "wide", cell: (b) => clipped(b.group) },
       { title: "Cluster", look: "wide", cell: (b) => clipped(b.cluster_name) },
       { title: "Kind", look: "wide", cell: (b) => b.volume && (b.manual ? "manual" : "scheduled") },
@@ -130,7 +130,7 @@ function restore(known, fields) {
         name: "time",
         label: "Newest backup up to",
         optional: true,
-        hint: "A time in UTC, such as 2026-03-01 or 2026-03-01T14:30. Default: now",
+        hint: `An age such as 6h, or a time such as ${moment(Date.now())}. Without a zone, it is UTC. Default: now`,
       },
     ].filter(Boolean),
     cli: (i) => {
@@ -145,6 +145,7 @@ function restore(known, fields) {
         x.repository,
       );
     },
+    guard: (i) => zonelessNote(i.time ?? ""),
     run: async (i) => {
       await request("POST", "/v1/backup-restores", { body: specOf(i) });
       location.hash = "#/backups";

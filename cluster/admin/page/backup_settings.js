@@ -3,6 +3,7 @@ import { path, request } from "./api.js";
 import { showBackups } from "./backup_restore.js";
 import { openDialog } from "./dialog.js";
 import { clade, count } from "./format.js";
+import { timezoneField, timezoneFlags } from "./volume_actions.js";
 import { action, actionsColumn, badge, card, clipped, none, quiet, table, tail } from "./widgets.js";
 
 /** @param {api.BackupRepository} r */
@@ -113,7 +114,7 @@ export const schedulesCard = (schedules, repositories) =>
         { title: "For", sort: selectionText, cell: (x) => clipped(selectionText(x)) },
         { title: "Repository", look: "wide", cell: (x) => clipped(x.repository) },
         { title: "Keeps", look: "wrap", cell: (x) => keepText(x.keep) },
-        { title: "Start (UTC)", look: "wide", cell: (x) => x.start ?? "00:00" },
+        { title: "Start", look: "wide", cell: (x) => `${x.start ?? "00:00"} ${x.timezone ?? "UTC"}` },
         actionsColumn((x) => [
           action("Edit", () => editSchedule(x, repositories)),
           action("Remove", () => removeSchedule(x)),
@@ -141,6 +142,7 @@ export function editSchedule(known, repositories) {
     repository: known.repository ?? i.repository,
     keep: Object.fromEntries(periods.map((period) => [period, Number(i[period])])),
     start: i.start,
+    timezone: i.timezone || undefined,
   });
   openDialog({
     title: selected ? `Schedule backups of ${selectionText(known)}` : "Schedule backups",
@@ -151,9 +153,15 @@ export function editSchedule(known, repositories) {
       !selected && { name: "name", label: "Volume, group or label", optional: true },
       !known.repository && { name: "repository", label: "Repository", value: names[0], options: names },
       ...periods.map((name) => ({ name, label: `Keep ${name}`, type: "number", min: 0, value: keep[name] ?? 0 })),
-      { name: "start", label: "Start time (UTC)", value: known.start, optional: true, placeholder: "00:00" },
+      { name: "start", label: "Start time", value: known.start, optional: true, placeholder: "00:00" },
+      timezoneField(known.timezone),
     ].filter(Boolean),
-    cli: (i) => scheduleCommand(scheduleOf(i), ...[...periods, "start"].flatMap((x) => (i[x] ? [`--${x}`, i[x]] : []))),
+    cli: (i) =>
+      scheduleCommand(
+        scheduleOf(i),
+        ...[...periods, "start"].flatMap((x) => (i[x] ? [`--${x}`, i[x]] : [])),
+        ...timezoneFlags(i, known),
+      ),
     run: (i, dry) => {
       if (i.kind === "all" && i.name) throw new Error("Choose whether that is a volume, a group or a label.");
       return setSchedule(scheduleOf(i), dry);
@@ -168,5 +176,5 @@ const removeSchedule = (x) =>
     verb: "Remove",
     dryRun: true,
     cli: () => scheduleCommand(x, "--off"),
-    run: (_, dry) => setSchedule({ ...x, keep: {}, start: "" }, dry),
+    run: (_, dry) => setSchedule({ ...x, keep: {}, start: "", timezone: undefined }, dry),
   });

@@ -1,7 +1,7 @@
 // The load of the cluster or of one volume over time, drawn by uPlot. A page shows one of the two.
 import { request } from "./api.js";
 import { $, el, redraw } from "./dom.js";
-import { latency, rate, whole } from "./format.js";
+import { latency, moment, rate, whole } from "./format.js";
 import { card } from "./widgets.js";
 
 const everyMs = 10_000; // the node adds a point this often
@@ -163,8 +163,8 @@ function build() {
 function plot(c) {
   /** @param {string} name */
   const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  /** @param {number} seconds @param {number} length */
-  const clock = (seconds, length) => new Date(seconds * 1000).toTimeString().slice(0, length);
+  /** @param {number} seconds */
+  const clock = (seconds) => moment(seconds * 1000).slice(11);
   const axis = {
     stroke: color("--quiet"),
     grid: { stroke: color("--line"), width: 1 },
@@ -190,12 +190,12 @@ function plot(c) {
           ...axis,
           space: 60,
           incrs: [1, 2, 5, 10, 15, 30, 60, 120, 180, 360].map((m) => m * 60),
-          values: (_, ts) => ts.map((t) => clock(t, 5)),
+          values: (_, ts) => ts.map((t) => clock(t).slice(0, 5)),
         },
         { ...axis, size: 68, space: 30, incrs: c.steps, values: (_, vs) => vs.map(c.format) },
       ],
       hooks: { setCursor: [showLatest] },
-      series: [{ value: (_, t) => (t ? clock(t, 8) : "") }, ...series],
+      series: [{ value: (_, t) => (t ? clock(t) : "") }, ...series],
     },
     [[]],
     $(c.id),

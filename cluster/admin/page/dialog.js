@@ -14,6 +14,8 @@ export function openDialog(spec) {
   const dialog = /** @type {HTMLDialogElement} */ ($("dialog"));
   const fields = spec.fields ?? [];
   const state = { busy: false, error: "", plan: /** @type {api.Result} */ (null), planFor: "", offerForce: false };
+  const guarded = { values: "", loss: "" }; // the last answer of spec.guard
+  const loss = () => (guarded.values === JSON.stringify(values()) ? guarded.loss : "");
   const form = el("form", { onsubmit: submit, oninput: edited });
   /** @param {string} name */
   const control = (name) => /** @type {HTMLInputElement} */ (form.elements.namedItem(name));
@@ -41,6 +43,7 @@ export function openDialog(spec) {
         el(
           "ul",
           {},
+          plan?.loss && el("li", { class: "warning" }, plan.loss),
           plan?.warnings?.map((text) => el("li", { class: "warning" }, text)), // first: a long list scrolls
           plan?.effects?.map((text) => el("li", {}, text)),
         ),
@@ -52,6 +55,7 @@ export function openDialog(spec) {
           !needsPlan() &&
           field({ name: "confirm", label: ["Type ", el("code", {}, spec.confirm), " to confirm"] }),
       ),
+      el("p", { id: "dialog-loss", class: "warn", role: "alert", hidden: !loss() }, loss()),
       el("p", { id: "dialog-error", class: "error", role: "alert", hidden: !state.error }, state.error),
       el("p", { class: "quiet cli", hidden: !spec.cli }, "Command line: ", spec.cli && command(spec.cli(values()))),
       el(
@@ -63,10 +67,11 @@ export function openDialog(spec) {
           {
             id: "dialog-go",
             type: "submit",
-            class: spec.confirm !== undefined && !needsPlan() && "danger",
+            class: Boolean(loss() || plan?.loss || (spec.confirm !== undefined && !needsPlan())) && "danger",
+            onclick: (/** @type {MouseEvent} */ e) => e.detail > 1 && loss() && e.preventDefault(), // a double click
             disabled: state.busy || (!needsPlan() && !confirmed()),
           },
-          needsPlan() ? "Dry run" : spec.verb,
+          needsPlan() ? "Dry run" : loss() ? `${spec.verb} anyway` : spec.verb,
         ),
       ),
     );
@@ -106,6 +111,10 @@ export function openDialog(spec) {
     if (needsPlan()) plan();
     else if (confirmed()) {
       attempt(async (v) => {
+        if (spec.guard && !loss()) {
+          Object.assign(guarded, { values: JSON.stringify(v), loss: (await spec.guard(v)) ?? "" });
+          if (guarded.loss || !form.isConnected || !dialog.open) return;
+        }
         const outcome = await spec.run(v, false);
         if (form.isConnected) dialog.close(); // otherwise another dialog has taken its place
         toast(typeof outcome === "string" ? outcome : `${spec.title}: done`);

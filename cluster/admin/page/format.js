@@ -56,6 +56,40 @@ export function duration(ms) {
   return m > 0 ? `${m}m${s % 60}s` : `${s}s`;
 }
 
+/** @type {[RegExp, number][]} */
+const secondsPerUnit = [
+  [/^ms$/, 0.001],
+  [/^(s|secs?|seconds?)$/, 1],
+  [/^(m|mins?|minutes?)$/, 60],
+  [/^(h|hrs?|hours?)$/, 3600],
+  [/^(d|days?)$/, 86_400],
+  [/^(w|weeks?)$/, 7 * 86_400],
+  [/^(y|years?)$/, 365 * 86_400],
+];
+
+/**
+ * withUnit completes a duration that is only a number.
+ * @param {string} text
+ * @param {string} unit
+ */
+export const withUnit = (text, unit) => (/^[\d.]+$/.test(text) ? text + unit : text);
+
+/**
+ * parseDuration reads a duration such as 90s, 1h30m or 2 weeks, as the command line does, and
+ * returns seconds.
+ * @param {string} text
+ */
+export function parseDuration(text) {
+  if (/^[\d. ]+M$/.test(text)) throw new Error(`${text} is ambiguous: write m for minutes, or 30d for a month.`);
+  const compact = text.toLowerCase().replaceAll(" ", "");
+  let seconds = /^([\d.]+[a-z]+)+$/.test(compact) ? 0 : NaN;
+  for (const [, n, unit] of compact.matchAll(/([\d.]+)([a-z]+)/g)) {
+    seconds += Number(n) * (secondsPerUnit.find(([name]) => name.test(unit))?.[1] ?? NaN);
+  }
+  if (!(seconds > 0)) throw new Error("Enter a duration with its unit, such as 30s, 12h or 14d.");
+  return seconds;
+}
+
 /** @param {number} ns */
 export function latency(ns) {
   if (ns === 0) return "0";
@@ -64,16 +98,27 @@ export function latency(ns) {
   return `${Math.round(ns / 1e3)}\u00a0µs`;
 }
 
-const clock = new Intl.DateTimeFormat(undefined, { timeStyle: "medium", hourCycle: "h23" });
-const day = new Intl.DateTimeFormat(undefined, { month: "short", day: "numeric" });
-
 /**
- * moment writes a time of day, with the date unless that is today.
+ * moment writes a time in the browser's zone, as every command accepts it: 2026-12-24T18:30:00+01:00.
  * @param {number} ms
  */
 export function moment(ms) {
-  const t = new Date(ms);
-  return t.toDateString() === new Date().toDateString() ? clock.format(t) : `${day.format(t)} ${clock.format(t)}`;
+  const east = -Math.round(new Date(ms).getTimezoneOffset());
+  const offset = new Date(Math.abs(east) * 60_000).toISOString().slice(11, 16);
+  const zone = east ? `${east < 0 ? "-" : "+"}${offset}` : "Z";
+  return new Date(ms + east * 60_000).toISOString().slice(0, 19) + zone;
+}
+
+/**
+ * zonelessNote warns of a typed time that the cluster reads as UTC, although the browser is in
+ * another zone. It returns "" for any other text.
+ * @param {string} text
+ */
+export function zonelessNote(text) {
+  const m = text.match(/^(today|yesterday|(\d{4}-\d\d-\d\d))?[T ]*(\d?\d:[\d:.]+)?$/);
+  const local = moment((m?.[2] && Date.parse(`${m[2]}T12:00`)) || Date.now());
+  if (!text || !m || local.endsWith("Z")) return "";
+  return `${text} has no time zone, so it is read as UTC. For the local time, write ${text}${local.slice(19)}`;
 }
 
 /** @param {string} word */

@@ -12,6 +12,7 @@ import {
   accessOf,
   accessWarning,
   keptText,
+  lossOf,
   scheduleFields,
   scheduleFlags,
   scheduleOf,
@@ -292,7 +293,8 @@ const schedule = (g) =>
     verb: "Set schedule",
     text: "Enter how many group snapshots of each kind to keep. Scheduled ones beyond these numbers are deleted.",
     fields: scheduleFields(g.schedule),
-    cli: (i) => clade("group", "schedule", g.name, scheduleFlags(i)),
+    cli: (i) => clade("group", "schedule", g.name, scheduleFlags(i, g.schedule)),
+    guard: (i) => lossOf(of(g, "schedule", "dry-run"), scheduleOf(i, g.schedule)),
     run: (i) => request("PUT", of(g, "schedule"), { body: scheduleOf(i, g.schedule) }),
   });
 

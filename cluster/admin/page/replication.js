@@ -3,7 +3,7 @@
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
-import { MiB, clade, duration } from "./format.js";
+import { MiB, clade, duration, parseDuration, withUnit } from "./format.js";
 import { peersCard } from "./peers.js";
 import { advice, problem, progress } from "./problems.js";
 import { amount, nameOf, of, periods } from "./volume_actions.js";
@@ -162,22 +162,22 @@ export function replicationCard(v) {
 const linkFields = (intervalSeconds, retention) => [
   {
     name: "every",
-    label: "Seconds between recovery points",
-    type: "number",
-    min: 10,
-    max: 86400,
-    value: intervalSeconds,
+    label: "Time between recovery points",
+    value: `${intervalSeconds}s`,
+    hint: "From 10s to 24h, as in 5m.",
   },
   ...(retention
     ? periods.map((p) => amount(p, `${p[0].toUpperCase()}${p.slice(1)} points that the replica keeps`, retention[p]))
     : []),
 ];
 /** @param {Values} i */
+const intervalOf = (i) => parseDuration(withUnit(i.every, "s"));
+/** @param {Values} i */
 const retentionOf = (i) => Object.fromEntries(periods.filter((p) => p in i).map((p) => [p, Number(i[p])]));
 /** @param {Values} i */
 const linkWords = (i) => [
   "--every",
-  `${i.every}s`,
+  withUnit(i.every, "s"),
   ...Object.entries(retentionOf(i)).flatMap(([p, n]) => [`--${p}`, n]),
 ];
 
@@ -191,9 +191,7 @@ function start(s, v) {
     fields: [{ name: "peer", label: "Peer", options, value: options[0] }, ...linkFields(60, { hourly: 24, daily: 7 })],
     cli: (i) => clade("replication", "start", words(v), "--to", i.peer, linkWords(i)),
     run: (i) =>
-      request("POST", link(v), {
-        body: { peer: i.peer, interval_seconds: Number(i.every), retention: retentionOf(i) },
-      }),
+      request("POST", link(v), { body: { peer: i.peer, interval_seconds: intervalOf(i), retention: retentionOf(i) } }),
   });
 }
 
@@ -210,7 +208,9 @@ const settings = (v) =>
       : "Retention is set in the replica's cluster.",
     fields: linkFields(v.replication.interval_seconds, isReplica(v) && v.replication.retention),
     cli: (i) => clade("replication", "set", words(v), linkWords(i)),
-    run: (i) => request("PATCH", link(v), { body: { interval_seconds: Number(i.every), ...retentionOf(i) } }),
+    guard: async (i) =>
+      isReplica(v) ? (await request("PATCH", link(v), { body: { ...retentionOf(i), dry_run: true } })).loss : "",
+    run: (i) => request("PATCH", link(v), { body: { interval_seconds: intervalOf(i), ...retentionOf(i) } }),
   });
 
 /** @param {Volume} v */

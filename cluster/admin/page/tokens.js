@@ -2,10 +2,11 @@
 import { isAdmin, path, request } from "./api.js";
 import { openDialog, showSecret } from "./dialog.js";
 import { el, redraw } from "./dom.js";
-import { clade } from "./format.js";
+import { clade, moment, parseDuration, withUnit } from "./format.js";
 import { action, actionsColumn, card, quiet, table } from "./widgets.js";
 
-const dayMs = 86_400_000;
+/** @param {Values} i */
+const lifetimeOf = (i) => (/^(never|off)$/i.test(i.expires) ? "" : withUnit(i.expires, "d"));
 
 /** @type {{status?: Status, all?: api.Token[], error?: string}} */
 const listed = {};
@@ -28,13 +29,10 @@ function tokens(s) {
   return listed;
 }
 
-/** @param {number} ms */
-const date = (ms) => new Date(ms).toLocaleDateString(undefined, { dateStyle: "medium" });
-
 /** @param {Status} s @param {api.Token} t */
 function expiry(s, t) {
   if (!t.expires_ms) return quiet("never");
-  return t.expires_ms > s.now_ms ? date(t.expires_ms) : el("span", { class: "warn" }, "expired");
+  return t.expires_ms > s.now_ms ? moment(t.expires_ms) : el("span", { class: "warn" }, "expired");
 }
 
 /** @param {Status} s */
@@ -51,7 +49,7 @@ export function tokensPage(s) {
           [
             { title: "Name", sort: (t) => t.name, cell: (t) => el("b", { class: "name", title: t.name }, t.name) },
             { title: "Role", sort: (t) => t.role, cell: (t) => t.role },
-            { title: "Created", look: "wide", sort: (t) => t.created_ms, cell: (t) => date(t.created_ms) },
+            { title: "Created", look: "wide", sort: (t) => t.created_ms, cell: (t) => moment(t.created_ms) },
             { title: "Expires", cell: (t) => expiry(s, t) },
             actionsColumn((t) => action("Revoke", () => revoke(t), "plain danger")),
           ],
@@ -75,11 +73,13 @@ const create = (s) =>
         options: ["read", "metrics", "admin"],
         hint: "metrics is for Prometheus. read adds the status and the web UI. admin allows everything.",
       },
-      { name: "days", label: "Days until it expires", type: "number", min: 1, optional: true, placeholder: "never" },
+      { name: "expires", label: "Expires after", optional: true, placeholder: "never", hint: "As in 12h or 90d." },
     ],
-    cli: (i) => clade("token", "create", i.name || "NAME", "--role", i.role, i.days ? ["--expires", `${i.days}d`] : []),
+    cli: (i) =>
+      clade("token", "create", i.name || "NAME", "--role", i.role, lifetimeOf(i) ? ["--expires", lifetimeOf(i)] : []),
     run: async (i) => {
-      const body = { name: i.name, role: i.role, expires_ms: i.days ? s.now_ms + i.days * dayMs : undefined };
+      const expiresMs = lifetimeOf(i) ? s.now_ms + Math.round(parseDuration(lifetimeOf(i)) * 1000) : undefined;
+      const body = { name: i.name, role: i.role, expires_ms: expiresMs };
       const created = await request("POST", path("tokens"), { body });
       showSecret(`Token ${created.name}`, "Store it now:", created.token);
     },

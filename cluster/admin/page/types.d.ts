@@ -42,6 +42,8 @@ interface DialogSpec {
   run(values: Values, dry: boolean): Promise<any> | string;
   /** run(values, true) must succeed first. Its effects and warnings are shown. */
   dryRun?: boolean;
+  /** Returns what the change would lose, if anything. That is shown, and needs a second click. */
+  guard?(values: Values): Promise<string | undefined> | string;
   /** The name that has to be typed, because the change destroys data. */
   confirm?: string;
   /** The label of a checkbox (values.force) that appears after an error that it can override. */

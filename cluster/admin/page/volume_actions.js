@@ -34,6 +34,14 @@ export const amount = (name, label, value, step) => ({
   optional: true,
 });
 
+/**
+ * lossOf asks a dry run what its change would lose.
+ * @param {string} route
+ * @param {object} body
+ * @returns {Promise<string | undefined>}
+ */
+export const lossOf = async (route, body) => (await request("POST", route, { body })).loss;
+
 /** @param {object} body */
 async function create(body) {
   const v = await request("POST", path("volumes"), { body: { ...body, exclusive: true } });
@@ -171,20 +179,27 @@ export const copySnapshot = (s, v, x) =>
   });
 
 /** @param {Volume} v */
-export const grow = (v) =>
+export function grow(v) {
+  /** @param {Values} i */
+  const sizeOf = (i) => {
+    const size = i.size.startsWith("+") ? v.size_bytes + parseSize(i.size.slice(1)) : parseSize(i.size);
+    if (size <= v.size_bytes) throw new Error(`The volume already has ${bytes(v.size_bytes)}, and cannot shrink.`);
+    return size;
+  };
   openDialog({
     title: `Grow ${nameOf(v)}`,
     verb: "Grow",
     text: `The volume has ${bytes(v.size_bytes)}, and stays online. Volumes cannot shrink.`,
     fields: [{ name: "size", label: "New size", value: "+10GiB", hint: "A leading + adds to the present size." }],
     cli: (i) => clade("volume", "grow", v.address, "--size", i.size),
+    guard: (i) => lossOf(of(v, "growth", "dry-run"), { size_bytes: sizeOf(i) }),
     run: async (i) => {
-      const size = i.size.startsWith("+") ? v.size_bytes + parseSize(i.size.slice(1)) : parseSize(i.size);
-      if (size <= v.size_bytes) throw new Error(`The volume already has ${bytes(v.size_bytes)}, and cannot shrink.`);
+      const size = sizeOf(i);
       await request("PATCH", of(v), { body: { size_bytes: size, from_bytes: v.size_bytes } });
       return `Growing ${nameOf(v)} to ${bytes(size)}`;
     },
   });
+}
 
 /** @param {Volume} v */
 export const toggleStrict = (v) =>
@@ -296,14 +311,31 @@ export const keptText = (now) =>
     .map((p) => `${now[p]} ${p}`)
     .join(", ");
 /** @param {api.Schedule} [now] */
-export const scheduleFields = (now) => periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p]));
-/** @param {Values} i */
-export const scheduleFlags = (i) =>
-  periods.some((p) => Number(i[p])) ? periods.flatMap((p) => [`--${p}`, i[p] || 0]) : "--off";
+export const scheduleFields = (now) => [
+  ...periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p])),
+  timezoneField(now?.timezone),
+];
+/** @param {string} [value] @returns {Field} */
+export const timezoneField = (value) => ({
+  name: "timezone",
+  label: "Time zone",
+  value,
+  optional: true,
+  placeholder: "UTC",
+  hint: `This browser is in ${new Intl.DateTimeFormat().resolvedOptions().timeZone}.`,
+});
+/** @param {Values} i @param {{timezone?: string}} [now] */
+export const timezoneFlags = (i, now) => (i.timezone || now?.timezone ? ["--timezone", i.timezone || "UTC"] : []);
+/** @param {Values} i @param {api.Schedule} [now] */
+export const scheduleFlags = (i, now) =>
+  periods.some((p) => Number(i[p]))
+    ? [...periods.flatMap((p) => [`--${p}`, i[p] || 0]), ...timezoneFlags(i, now)]
+    : "--off";
 /** @param {Values} i @param {api.Schedule} [now] */
 export const scheduleOf = (i, now) => ({
   ...Object.fromEntries(periods.map((p) => [p, Number(i[p])])),
   wait: now?.wait && periods.some((p) => Number(i[p])),
+  timezone: i.timezone || undefined,
 });
 
 /** @param {Volume} v */
@@ -325,7 +357,8 @@ export function schedule(v) {
     verb: "Set schedule",
     text: "Enter how many snapshots of each kind to keep. Scheduled snapshots beyond these numbers are deleted.",
     fields: scheduleFields(now),
-    cli: (i) => clade("snapshot", "schedule", v.address, scheduleFlags(i)),
+    cli: (i) => clade("snapshot", "schedule", v.address, scheduleFlags(i, now)),
+    guard: (i) => lossOf(of(v, "schedule", "dry-run"), scheduleOf(i, now)),
     run: (i) => request("PUT", of(v, "schedule"), { body: scheduleOf(i, now) }),
   });
 }

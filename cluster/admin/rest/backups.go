@@ -23,9 +23,10 @@ func repositoryRoutes(r *router, s *service.Backups) {
 		"Change or resume a repository", statusOK},
 		authenticated(func(ctx context.Context, in *struct {
 			NamePath
+			api.ActionOptions
 			Body api.BackupRepositoryUpdate
 		}) (int, *api.BackupRepository, error) {
-			return ok(s.UpdateRepository(ctx, in.Name, in.Body))
+			return ok(s.UpdateRepository(ctx, in.Name, in.Body, in.ActionOptions))
 		}))
 	handle(r, endpoint{"DELETE /v1/backup-repositories/{name}", "removeBackupRepository",
 		"Forget a repository, but keep its backups", statusDeleted},
@@ -107,6 +108,6 @@ func backupRoutes(r *router, s *service.Backups) {
 		})
 	handle(r, endpoint{"GET /v1/backup-agents", "getBackupAgents", "Count this node's backup agents", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, api.BackupAgents, error) {
-			return ok(api.BackupAgents{Connected: s.Agents.Connected(), NowMs: s.Agents.NowMs(ctx)}, nil)
+			return ok(s.DescribeAgents(ctx), nil)
 		})
 }

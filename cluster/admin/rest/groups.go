@@ -54,6 +54,14 @@ func groupRoutes(r *router, s service.Groups) {
 		}) (int, *api.Schedule, error) {
 			return ok(s.SetSchedule(ctx, in.Name, in.Body))
 		})
+	handle(r, endpoint{"POST /v1/groups/{name}/schedule/dry-run", "previewGroupSchedule",
+		"Check a group's new schedule, and describe what it would delete", statusOK},
+		func(ctx context.Context, in *struct {
+			GroupPath
+			Body api.Schedule
+		}) (int, *api.Result, error) {
+			return ok(s.PreviewSchedule(ctx, in.Name, in.Body))
+		})
 }
 
 func groupSnapshotRoutes(r *router, s service.Groups) {

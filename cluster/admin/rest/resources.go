@@ -98,6 +98,14 @@ func hasOperation(v *api.Volume, kind string) bool {
 }
 
 func volumeRoutes(r *router, s *service.Service) {
+	handle(r, endpoint{"POST /v1/volumes/{name}/growth/dry-run", "previewGrowth",
+		"Check a growth, and describe its effects", statusOK},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.GrowthSpec
+		}) (int, *api.Result, error) {
+			return ok(s.PreviewGrowth(ctx, in.Name, in.Body))
+		})
 	handle(r, endpoint{"GET /v1/volumes", "listVolumes", "List the volumes", statusOK},
 		func(ctx context.Context, in *api.ListOptions) (int, []api.Volume, error) {
 			return ok(s.Volumes(ctx, *in))
@@ -231,6 +239,14 @@ func snapshotRoutes(r *router, s *service.Service) {
 			Body api.Schedule
 		}) (int, *api.Schedule, error) {
 			return ok(s.SetSchedule(ctx, in.Name, in.Body))
+		})
+	handle(r, endpoint{"POST /v1/volumes/{name}/schedule/dry-run", "previewSchedule",
+		"Check a volume's new schedule, and describe what it would delete", statusOK},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			Body api.Schedule
+		}) (int, *api.Result, error) {
+			return ok(s.PreviewSchedule(ctx, in.Name, in.Body))
 		})
 }
 

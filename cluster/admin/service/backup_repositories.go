@@ -64,8 +64,8 @@ func (s *Backups) AddRepository(ctx context.Context, spec api.BackupRepositorySp
 }
 
 // UpdateRepository changes a repository's settings, or resumes it.
-func (s *Backups) UpdateRepository(ctx context.Context, name string, change api.BackupRepositoryUpdate) (
-	*api.BackupRepository, error) {
+func (s *Backups) UpdateRepository(ctx context.Context, name string, change api.BackupRepositoryUpdate,
+	opt api.ActionOptions) (*api.BackupRepository, error) {
 	state, err := s.latest(ctx)
 	if err != nil {
 		return nil, err
@@ -74,7 +74,7 @@ func (s *Backups) UpdateRepository(ctx context.Context, name string, change api.
 	if err != nil {
 		return nil, err
 	}
-	return s.setRepository(ctx, state, *r, change, false)
+	return s.setRepository(ctx, state, *r, change, opt.DryRun)
 }
 
 func (s *Backups) setRepository(ctx context.Context, state *membership.State, r membership.Repository,

@@ -6,13 +6,16 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"slices"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/volref"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 // Stamped is a command that carries the time of its proposal.
@@ -25,8 +28,8 @@ type Stamped interface {
 type BackupAgents interface {
 	// Connected returns how many agents ask this node for work.
 	Connected() int
-	// NowMs returns the cluster's Unix time, which does not depend on this node's clock (B29).
-	NowMs(context.Context) int64
+	// Clock returns the cluster's time, which does not depend on this node's clock (B29).
+	Clock(context.Context) clustertime.Clock
 	// Listing has one of them list a repository. It does not wait.
 	Listing(ctx context.Context, repository string, opt api.BackupListingOptions) (*api.BackupListing, error)
 	// Record proposes a command that is too frequent for the audit log.
@@ -55,7 +58,7 @@ func (s *Backups) latest(ctx context.Context) (*membership.State, error) {
 func (s *Backups) change(ctx context.Context, state *membership.State, c membership.Body, dryRun bool) (
 	*membership.State, error) {
 	if stamped, ok := c.(Stamped); ok {
-		stamped.SetTime(s.Agents.NowMs(ctx))
+		stamped.SetTime(s.Agents.Clock(ctx).NowMs)
 	}
 	if !dryRun {
 		if _, err := s.cluster.propose(ctx, c); err != nil {
@@ -94,6 +97,17 @@ func findSubject(state *membership.State, volume, group string) (x membership.Su
 	return x, invalid("%q matches several volumes; give the address of one", volume)
 }
 
+// DescribeAgents describes this node's agents, and the time by which they work.
+func (s *Backups) DescribeAgents(ctx context.Context) api.BackupAgents {
+	clock := s.Agents.Clock(ctx)
+	out := api.BackupAgents{Connected: s.Agents.Connected(), NowMs: clock.NowMs}
+	if len(clock.Jumps) > 0 || clock.DoubtMs > 0 {
+		out.Clock = &api.ClockHistory{DoubtMs: clock.DoubtMs,
+			Jumps: collect(clock.Jumps, func(j *clustertime.Jump) api.ClockJump { return api.ClockJump(*j) })}
+	}
+	return out
+}
+
 // Schedules lists the schedules.
 func (s *Backups) Schedules(ctx context.Context) ([]api.BackupSchedule, error) {
 	state, err := s.cluster.node.State(ctx)
@@ -102,7 +116,7 @@ func (s *Backups) Schedules(ctx context.Context) ([]api.BackupSchedule, error) {
 	}
 	return collect(state.Backups().Schedules, func(x *membership.BackupSchedule) api.BackupSchedule {
 		out := api.BackupSchedule{Repository: x.Repository, Label: x.Label, Keep: api.BackupKeep(x.Keep),
-			Start: string(x.Start)}
+			Start: string(x.Start), Timezone: x.Timezone}
 		out.Volume, out.Group = x.Names(state)
 		out.All = out.Volume+out.Group+out.Label == ""
 		return out
@@ -121,6 +135,9 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 	}
 	c := &membership.BackupSchedule{Label: x.Label, Keep: membership.BackupKeep(x.Keep)}
 	c.Repository, c.Start = x.Repository, membership.TimeOfDay(x.Start)
+	if c.Timezone, err = checkTimezone(x.Timezone, state.FeatureLevel); err != nil {
+		return nil, err
+	}
 	if c.Subject, err = findSubject(state, x.Volume, x.Group); err != nil {
 		return nil, err
 	}
@@ -148,6 +165,9 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 	}
 	describeEndedSeries(state, after, result)
 	warnOfExpiry(state, after, result)
+	if opt.DryRun {
+		result.Loss = backupLoss(state, after)
+	}
 	return result, nil
 }
 
@@ -180,7 +200,7 @@ func describeSchedule(before, after *membership.State, c *membership.BackupSched
 		}
 	}
 	result.Effects = []string{fmt.Sprintf("Scheduled backups to %s (%s) of: %s.", c.Repository,
-		report.BackupScheduleText(api.BackupKeep(c.Keep), string(c.Start)),
+		report.BackupScheduleText(api.BackupKeep(c.Keep), string(c.Start), c.Timezone),
 		cmp.Or(membership.ShortList(names), "no volume yet"))}
 	if c.Subject == (membership.Subject{}) {
 		result.Effects = append(result.Effects, "The schedule also covers future volumes that match it.")
@@ -228,9 +248,9 @@ func (s *Backups) Series(ctx context.Context) ([]api.BackupSeries, error) {
 		return nil, err
 	}
 	list := []api.BackupSeries{}
-	nowMs := s.Agents.NowMs(ctx)
+	clock := s.Agents.Clock(ctx)
 	for _, x := range state.Backups().Series {
-		list = append(list, st.Cluster.SeriesOf(state, x, nowMs))
+		list = append(list, st.Cluster.SeriesOf(state, x, clock))
 	}
 	return list, nil
 }
@@ -242,9 +262,9 @@ func (s *Backups) IdleSeries(ctx context.Context) ([]api.BackupSeries, error) {
 		return nil, err
 	}
 	list := []api.BackupSeries{}
-	nowMs := s.Agents.NowMs(ctx)
+	clock := s.Agents.Clock(ctx)
 	for _, x := range state.Backups().Idle {
-		list = append(list, report.SeriesOf(state, x, nowMs))
+		list = append(list, report.SeriesOf(state, x, clock))
 	}
 	return list, nil
 }
@@ -279,7 +299,7 @@ func (s *Backups) describe(ctx context.Context, state *membership.State, x *memb
 	if err != nil {
 		return nil, err
 	}
-	return new(st.Cluster.SeriesOf(state, x, s.Agents.NowMs(ctx))), nil
+	return new(st.Cluster.SeriesOf(state, x, s.Agents.Clock(ctx))), nil
 }
 
 // UpdateSeries records a pin, damage or its acknowledgement, or the withdrawal of a request.
@@ -367,6 +387,11 @@ func (s *Backups) Restore(ctx context.Context, spec api.BackupRestoreSpec) (*api
 	}
 	c := &membership.BackupRestore{ID: newRequestID(), Repository: spec.Repository, Series: spec.Series,
 		Volume: spec.Volume, Group: spec.Group, Time: spec.Time, Name: spec.Name}
+	// An age must not move while the request waits for an agent.
+	now := time.UnixMilli(s.Agents.Clock(ctx).NowMs).UTC()
+	if span, err := timetext.Parse(spec.Time, now); err == nil && span.Relative {
+		c.Time = timetext.Exact(span.Last)
+	}
 	if x := state.Backups().SeriesByID(spec.Series); x != nil {
 		for _, id := range x.Last.Volumes {
 			if v := state.Volume(id); v != nil && v.Name == spec.Volume {

@@ -9,6 +9,9 @@ import (
 	"clade/membership"
 )
 
+const partlyChecked = "Not all checks can run before the upgrade is finished, " +
+	"so the real request may still be refused."
+
 // act executes a request. If result is that of a dry run, the request goes through the same checks
 // and changes nothing. The reply is then empty.
 func (g gateway) act(ctx context.Context, q wire.AdminRequest, result *api.Result) (*wire.AdminReply, error) {
@@ -27,8 +30,7 @@ func (g gateway) act(ctx context.Context, q wire.AdminRequest, result *api.Resul
 	if needs.At(st.Cluster.FeatureLevel) {
 		_, err = g.node.Plan(ctx, q)
 	} else {
-		result.Warnings = append(result.Warnings, "Not all checks can run before the upgrade is finished, "+
-			"so the real request may still be refused.")
+		result.Warnings = append(result.Warnings, partlyChecked)
 	}
 	return &wire.AdminReply{}, err
 }

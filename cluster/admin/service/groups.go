@@ -8,6 +8,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -185,15 +186,10 @@ func (s Groups) Delete(ctx context.Context, name string, opt api.ActionOptions) 
 
 // SetSchedule replaces a group's snapshot schedule.
 func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*api.Schedule, error) {
-	if x == (api.Schedule{Wait: true}) {
-		return nil, invalid("waiting on full disks needs a schedule: keep hourly, daily or weekly snapshots as well")
-	}
-	g, err := s.latest(ctx, name)
+	g, c, err := s.scheduleCommand(ctx, name, x)
 	if err != nil {
 		return nil, err
 	}
-	c := &membership.GroupSchedule{Group: membership.GroupID(g.ID), Schedule: membership.SetSchedule(x),
-		TimeMs: time.Now().UnixMilli()}
 	if _, err := s.cluster.propose(ctx, c); err != nil {
 		return nil, err
 	}
@@ -201,6 +197,26 @@ func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*
 		return nil, err
 	}
 	return &g.Schedule, nil
+}
+
+// scheduleCommand finds a group, and checks its new schedule.
+func (s Groups) scheduleCommand(ctx context.Context, name string, x api.Schedule) (
+	*api.Group, *membership.GroupSchedule, error) {
+	if x.Wait && wire.Schedule(x).Off() {
+		return nil, nil,
+			invalid("waiting on full disks needs a schedule: keep hourly, daily or weekly snapshots as well")
+	}
+	g, err := s.latest(ctx, name)
+	if err != nil {
+		return nil, nil, err
+	}
+	state, err := s.service.node.State(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	x, err = checkSchedule(x, state.FeatureLevel)
+	return g, &membership.GroupSchedule{Group: membership.GroupID(g.ID), Schedule: membership.SetSchedule(x),
+		TimeMs: time.Now().UnixMilli()}, err
 }
 
 // checkLeavesGroups returns why groups keep a volume from being deleted. Otherwise it adds the

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 )
 
 // checkPromoteOptions returns the time that opt.Before names, or zero.
@@ -25,17 +26,17 @@ func checkPromoteOptions(opt api.PromoteOptions) (before time.Time, err error) {
 		return before, nil
 	}
 	now := time.Now().UTC()
-	if before, err = ParseSince(opt.Before, now); err != nil {
+	span, err := timetext.Parse(opt.Before, now)
+	if err != nil {
 		return before, invalid("%v", err)
 	}
+	before = span.First
 	// A wrong time zone would otherwise select the very point that the operator wants to avoid.
 	if before.After(now.Add(time.Minute)) {
-		return before, invalid("%s is in the future; it is now %s", timeText(before), timeText(now))
+		return before, invalid("%s is in the future; it is now %s", timetext.UTC(before), timetext.UTC(now))
 	}
 	return before, nil
 }
-
-func timeText(t time.Time) string { return t.UTC().Format(time.DateTime) + " UTC" }
 
 // Promote makes a replica the primary. Without force, the other side must have been demoted. The
 // first effect of the result says all that is known about the promoted data.
@@ -183,14 +184,14 @@ func pointBefore(it *replicated, history []replication.Listed, before time.Time)
 		if !arrived.After(before) && x.TimeMs <= before.UnixMilli() { // arrivals are rounded down
 			return x.Name, nil
 		}
-		next = fmt.Sprintf("its oldest one arrived at %s. To use that: %s", timeText(arrived),
+		next = fmt.Sprintf("its oldest one arrived at %s. To use that: %s", timetext.UTC(arrived),
 			it.command("promote", "--force", "--at", x.Name))
 	}
 	if it.group != nil {
 		next += ". For points from before its volumes were grouped, run " + it.command("stop") + " and " +
 			refusal.Command("group", "delete", it.group.Name) + ", and promote the volumes"
 	}
-	return "", fail(api.CodeNotFound, next, "%s has no recovery point from before %s", it, timeText(before))
+	return "", fail(api.CodeNotFound, next, "%s has no recovery point from before %s", it, timetext.UTC(before))
 }
 
 func (p *promotion) describe(now time.Time) *api.Result {

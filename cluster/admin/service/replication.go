@@ -279,7 +279,9 @@ func (r *Replication) Update(ctx context.Context, ref Ref, change api.Replicatio
 		_, err = r.cluster.awaitOwners(ctx, it, isServed)
 	}
 	if err == nil && change.DryRun {
-		return it.link, r.links.Set(ctx, it.id, change)
+		planned := *it.link
+		planned.Loss = r.retentionLoss(ctx, it, change)
+		return &planned, r.links.Set(ctx, it.id, change)
 	}
 	if err == nil {
 		err = r.audited(ctx, it, "set", asJSON(change), r.links.Set(ctx, it.id, change))

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/raid/blockmap"
 )
 
@@ -108,7 +109,7 @@ func checkSnapshotName(name string) error {
 }
 
 func createdText(x *wire.Snapshot) string {
-	return time.UnixMilli(x.CreatedMs).UTC().Format(time.DateTime) + " UTC"
+	return timetext.UTC(time.UnixMilli(x.CreatedMs))
 }
 
 // DeleteSnapshot deletes a snapshot.
@@ -237,14 +238,16 @@ func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, e
 	if err != nil {
 		return nil, err
 	}
-	x := cmp.Or(has.Schedule, &wire.Schedule{})
-	return &api.Schedule{Hourly: x.Hourly, Daily: x.Daily, Weekly: x.Weekly, Wait: x.Wait}, nil
+	return new(api.Schedule(*cmp.Or(has.Schedule, &wire.Schedule{}))), nil
 }
 
 // SetSchedule replaces a volume's snapshot schedule.
 func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule) (*api.Schedule, error) {
-	_, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
+	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
+		return nil, err
+	}
+	if x, err = checkSchedule(x, st.Cluster.FeatureLevel); err != nil {
 		return nil, err
 	}
 	q := wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: new(wire.Schedule(x))}

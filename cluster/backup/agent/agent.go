@@ -132,7 +132,7 @@ func (a *Agent) poll(ctx context.Context) error {
 	for _, due := range work.Runs {
 		r := a.repositories[due.Series.Repository]
 		if checking := a.running[r.queue()] != ""; !checking && r.mayTry(due.Series) {
-			x := &run{agent: a, work: &work, DueRun: due}
+			x := &run{agent: a, work: &work, DueRun: due, offered: time.Now()}
 			a.start(due.Series.ID, r.queue(), func() bool { return x.try(ctx, r) })
 		}
 	}

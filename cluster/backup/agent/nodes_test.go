@@ -55,8 +55,9 @@ func (n *nodes) nowMs(node raid.NodeID) int64 {
 }
 
 func (n *nodes) status() *report.Status {
-	return report.Judge(&report.View{State: n.State, Self: 1, Leader: 1, WallMs: n.nowMs(1),
-		Volumes: make([]report.KnownVolume, len(n.State.Volumes))})
+	return report.Judge(&report.View{State: n.State, Self: 1, Leader: 1,
+		ClusterTime: report.ClusterTime{WallMs: n.nowMs(1)},
+		Volumes:     make([]report.KnownVolume, len(n.State.Volumes))})
 }
 
 func (n *nodes) propose(node raid.NodeID, c membership.Body) error {
@@ -151,7 +152,7 @@ func (n *nodes) route(node raid.NodeID, req *http.Request, body []byte) (any, er
 	case "/v1/backup-series":
 		var list []api.BackupSeries
 		for _, x := range b.Series {
-			list = append(list, report.SeriesOf(n.State, x, n.nowMs(node)))
+			list = append(list, report.SeriesOf(n.State, x, clockAt(n.nowMs(node))))
 		}
 		return list, nil
 	case "/v1/backup-schedules":
@@ -171,7 +172,7 @@ func (n *nodes) oneSeries(node raid.NodeID, id string, body []byte) (any, error)
 	if err := n.propose(node, c); err != nil {
 		return nil, err
 	}
-	return report.SeriesOf(n.State, n.State.Backups().AnySeries(id), n.nowMs(node)), nil
+	return report.SeriesOf(n.State, n.State.Backups().AnySeries(id), clockAt(n.nowMs(node))), nil
 }
 
 func (n *nodes) work(node raid.NodeID, q lowlevel.BackupPoll) (_ *lowlevel.BackupWork, err error) {
@@ -179,7 +180,8 @@ func (n *nodes) work(node raid.NodeID, q lowlevel.BackupPoll) (_ *lowlevel.Backu
 	if _, differs := n.State.WantedSeries(); differs {
 		err = n.propose(node, &membership.BackupSync{})
 	}
-	return q.Answer(n.State, node, n.nowMs(node), func(x *membership.Series) bool { return n.receiving[x.Vol] }), err
+	return q.Answer(n.State, node, clockAt(n.nowMs(node)),
+		func(x *membership.Series) bool { return n.receiving[x.Vol] }), err
 }
 
 func (n *nodes) takeSet(run membership.RunRef) (sets lowlevel.BackupSets, _ error) {

@@ -14,6 +14,7 @@ import (
 	"clade/cluster/backup/blocks"
 	"clade/cluster/poll"
 	"clade/membership"
+	"clade/raid/clustertime"
 )
 
 // errQueued ends a backup whose lane is full. The cluster offers it again later.
@@ -24,6 +25,7 @@ type run struct {
 	lowlevel.DueRun // with the row as of the claim
 	agent           *Agent
 	work            *lowlevel.BackupWork
+	offered         time.Time // when work arrived
 	repository      *backup.Repository
 	ref             membership.RunRef
 	committed       atomic.Bool
@@ -132,15 +134,28 @@ func (x *run) renew(ctx context.Context, p backup.Progress) error {
 	return x.agent.report(ctx, c, nil)
 }
 
+// claimClock returns the cluster's time at the claim, which may have jumped since the offer.
+func (x *run) claimClock() clustertime.Clock {
+	clock := x.work.Clock
+	watch := clustertime.Watch{Record: clustertime.Record{Jumps: clock.Jumps}}
+	watch.Observe(clock.NowMs, 0)
+	watch.Observe(x.Series.Claim.TimeMs, time.Since(x.offered).Nanoseconds())
+	clock.Jumps = watch.Jumps
+	return clock.At(x.Series.Claim.TimeMs)
+}
+
 func (x *run) execute(ctx context.Context, progress func(backup.Progress)) error {
 	row := x.Series
 	if x.Kind == membership.RunVerify {
 		return x.verify(ctx, progress)
 	}
+	clock := x.claimClock()
+	pinned := row.Pinned(clock.SteadyMs(membership.PinLifeMs))
 	job := backup.Job{Series: row.ID, Number: row.Number, Committed: row.Committed, Progress: progress,
-		Pinned: len(row.Pinned(row.Claim.TimeMs)) > 0, ClockOffset: time.Until(time.UnixMilli(row.Claim.TimeMs))}
+		Pinned: len(pinned) > 0, Clock: clock, ClockOffset: time.Until(time.UnixMilli(row.Claim.TimeMs))}
 	k := row.Keep
-	job.Keep = backup.Keep{Hourly: int(k.Hourly), Daily: int(k.Daily), Weekly: int(k.Weekly), Monthly: int(k.Monthly)}
+	job.Keep = backup.Keep{Hourly: int(k.Hourly), Daily: int(k.Daily), Weekly: int(k.Weekly), Monthly: int(k.Monthly),
+		Timezone: row.Timezone}
 	action := x.backUp
 	deletes := x.Kind == membership.RunDelete || x.Kind == membership.RunReclaim
 	if deletes {

@@ -26,6 +26,7 @@ import (
 	"clade/membership"
 	"clade/membership/statetest"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 // world is three real agents between simulated nodes and a simulated bucket. The test holds the
@@ -168,9 +169,9 @@ func (w *world) await(what string, limit time.Duration, done func() bool) {
 func (w *world) settle() {
 	w.T.Helper()
 	busy := func(x *membership.Series) bool {
-		due := x.Due(w.nowMs(1)) != "" || x.Due(w.nowMs(1)+30*time.Minute.Milliseconds()) != ""
+		due := x.Due(clockAt(w.nowMs(1))) != "" || x.Due(clockAt(w.nowMs(1)+30*time.Minute.Milliseconds())) != ""
 		// The node that has dated a failure may be ahead.
-		retries := x.Failures > 0 && x.Due(w.nowMs(1)+2*time.Hour.Milliseconds()) != ""
+		retries := x.Failures > 0 && x.Due(clockAt(w.nowMs(1)+2*time.Hour.Milliseconds())) != ""
 		return due || retries || x.Verification.Error != "" || x.Claim.Held(w.State)
 	}
 	restoring := func(x membership.BackupRestore) bool { return !x.Ended }
@@ -266,3 +267,5 @@ func (w *world) extract(r *backup.Repository, b backup.Backup, v backup.Volume) 
 	}
 	return image
 }
+
+func clockAt(nowMs int64) clustertime.Clock { return clustertime.Clock{NowMs: nowMs} }

@@ -9,6 +9,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 const (
@@ -28,9 +29,9 @@ const (
 
 // Now is what the coordinator knows of the present.
 type Now struct {
-	Ns     int64
-	WallMs int64             // Unix time; 0: not known yet
-	State  *membership.State // as applied; read only
+	Ns    int64
+	Clock clustertime.Clock
+	State *membership.State // as applied; read only
 }
 
 // Effects are what the coordinator's node has to do. Orders and commands may be lost.

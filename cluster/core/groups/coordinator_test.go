@@ -9,6 +9,7 @@ import (
 	"clade/membership"
 	"clade/membership/statetest"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 const hourNs = 3600 * second
@@ -52,7 +53,9 @@ func (r *rig) takeOver(id raid.VolumeID) {
 	r.Must(1, &membership.Takeover{Vol: id, Epoch: d.Epoch, Next: d.Epoch + 1, Node: 1, Term: r.State.Node(1).Term})
 }
 
-func (r *rig) now() Now { return Now{Ns: r.nowNs, WallMs: r.nowNs / ms, State: r.State} }
+func (r *rig) now() Now {
+	return Now{Ns: r.nowNs, Clock: clustertime.Clock{NowMs: r.nowNs / ms}, State: r.State}
+}
 
 func (r *rig) run(forNs int64) {
 	for end := r.nowNs + forNs; r.nowNs < end; r.nowNs += 10 * ms {

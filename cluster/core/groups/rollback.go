@@ -40,7 +40,7 @@ func (r *rollback) begin() {
 	if r.decided() { // by an earlier leader
 		return
 	}
-	r.command.TimeMs = r.c.now.WallMs
+	r.command.TimeMs = r.c.now.Clock.NowMs
 	r.command.Name = blockmap.TimedName(UndoPrefix, r.command.TimeMs,
 		func(name string) bool { return s.Groups.SetNamed(r.group, name) != nil })
 	switch g, err := r.command.Check(s); {

@@ -41,7 +41,7 @@ type pruning struct {
 func (s *scheduler) step() {
 	now := s.c.now
 	s.prune()
-	if now.Ns < s.nextNs || now.WallMs == 0 {
+	if now.Ns < s.nextNs || now.Clock.NowMs == 0 {
 		return
 	}
 	s.nextNs = now.Ns + lookNs
@@ -53,7 +53,7 @@ func (s *scheduler) step() {
 		}
 	}
 	for _, g := range now.State.Groups.All {
-		due := blockmap.Schedule(g.Schedule).Due(now.WallMs, g.TakenMs, false) && now.Ns >= s.retryNs[g.ID]
+		due := blockmap.Schedule(g.Schedule).Due(now.Clock, g.TakenMs, false) && now.Ns >= s.retryNs[g.ID]
 		if !due || len(g.Volumes) == 0 || g.Rollback != nil || slices.Contains(running, g.ID) {
 			continue
 		}
@@ -64,7 +64,7 @@ func (s *scheduler) step() {
 			return
 		}
 		running = append(running, g.ID)
-		name := blockmap.TimedName(scheduledPrefix, now.WallMs,
+		name := blockmap.TimedName(scheduledPrefix, now.Clock.NowMs,
 			func(name string) bool { return now.State.Groups.SetNamed(g.ID, name) != nil })
 		startTake(s.c.newCall(0, Request{Op: Take, Group: g.ID, Name: name, Kind: membership.SetScheduled}))
 	}
@@ -104,7 +104,7 @@ func (s *scheduler) prune() {
 			if pins == nil {
 				pins = now.State.Groups.Pins(now.State.Volumes)
 			}
-			p.deleting, p.againNs = surplus(&now.State.Groups, p.group, pins), now.Ns+proposeAgainNs
+			p.deleting, p.againNs = surplus(now, p.group, pins), now.Ns+proposeAgainNs
 			if p.deleting == nil {
 				continue
 			}
@@ -116,7 +116,8 @@ func (s *scheduler) prune() {
 }
 
 // surplus returns the oldest set that a group's schedule no longer keeps, or nil.
-func surplus(groups *membership.Groups, id membership.GroupID, pins membership.SetPins) *membership.Set {
+func surplus(now Now, id membership.GroupID, pins membership.SetPins) *membership.Set {
+	groups := &now.State.Groups
 	g := groups.Group(id)
 	if g == nil || blockmap.Schedule(g.Schedule).Off() {
 		return nil
@@ -126,7 +127,7 @@ func surplus(groups *membership.Groups, id membership.GroupID, pins membership.S
 	for i, x := range sets {
 		list = append(list, blockmap.Snapshot{Gen: uint32(i + 1), TimeMs: x.TimeMs, Flags: blockmap.Scheduled})
 	}
-	gen, ok := blockmap.Schedule(g.Schedule).Surplus(list)
+	gen, ok := blockmap.Schedule(g.Schedule).Surplus(now.Clock, list)
 	if !ok {
 		return nil
 	}

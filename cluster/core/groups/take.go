@@ -72,7 +72,7 @@ func (t *take) begin() {
 		t.end(nil, err)
 	default:
 		command := t.command
-		command.TimeMs = t.c.now.WallMs
+		command.TimeMs = t.c.now.Clock.NowMs
 		t.propose(&command)
 	}
 }

@@ -163,7 +163,7 @@ func (m *Map) Measure() bool {
 	if x.counting || node.now < x.lookNs {
 		return x.counting
 	}
-	for _, h := range holdings(m.v, &m.upkeep.have, node.nowMs()) {
+	for _, h := range holdings(m.v, &m.upkeep.have) {
 		counted := &x.kinds[h.Kind]
 		gens := generations(h.snapshots)
 		recent := node.now < counted.againNs && slices.Equal(gens, counted.gens)

@@ -17,7 +17,8 @@ type holding struct {
 
 // holdings lists everything for which a volume holds space beyond its live data, in the order of
 // release. Reclaiming chooses from this list, and status and df show it.
-func holdings(v *Volume, have *blockmap.Result, nowMs int64) (list []holding) {
+func holdings(v *Volume, have *blockmap.Result) (list []holding) {
+	nowMs := v.node.clock().SteadyMs(dayMs) // it decides which snapshots are a day old
 	m, parts := v.Map, v.Conf.Pool.Parts
 	var byKind [wire.HoldKinds + 1]holding
 	add := func(kind wire.HoldKind, blocks uint64) *holding {

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 	"clade/raid/owner"
 )
 
@@ -38,18 +39,19 @@ type Config struct {
 // Known is what the volumes have to know about the cluster. The node keeps it up to date.
 type Known struct {
 	Addresses  membership.Addresses
-	WallNs     int64             // how far the wall clock is ahead of the node's; 0: not known yet
+	Clock      clustertime.Clock // the cluster's time
+	ClockNs    int64             // when Clock was read
 	Applied    uint64            // Raft index up to which the volumes are up to date
 	NextVolume raid.VolumeID     // see membership.State
 	State      *membership.State // as applied; read only
 }
 
-// wallMs returns the time in ms since 1970; 0: it is not known yet.
-func (k *Known) wallMs(nowNs int64) int64 {
-	if k.WallNs == 0 {
-		return 0
+// clockAt returns the cluster's time at a time of the node.
+func (k *Known) clockAt(nowNs int64) clustertime.Clock {
+	if k.Clock.NowMs == 0 {
+		return k.Clock
 	}
-	return (k.WallNs + nowNs) / ms
+	return k.Clock.At(k.Clock.NowMs + (nowNs-k.ClockNs)/ms)
 }
 
 // Wants are the volumes' requests to the node.
@@ -120,7 +122,9 @@ func NewNode(cfg Config) *Node {
 func (n *Node) Tick(nowNs int64) { n.now = nowNs }
 
 // nowMs returns the current time in ms since 1970; 0: it is not known yet.
-func (n *Node) nowMs() int64 { return n.Known.wallMs(n.now) }
+func (n *Node) nowMs() int64 { return n.clock().NowMs }
+
+func (n *Node) clock() clustertime.Clock { return n.Known.clockAt(n.now) }
 
 // NewVolume returns a volume that is not owned here yet. It must not be copied after its Start.
 func (n *Node) NewVolume(conf *membership.Volume, front Frontend) Volume {

@@ -97,7 +97,7 @@ func (v *Volume) Relieve(log func(string)) {
 	if !ok || nowMs == 0 {
 		return
 	}
-	list := holdings(v, &have, nowMs)
+	list := holdings(v, &have)
 	if firstOf(list, wire.HoldFlatten) != nil {
 		m.Flatten.giveWay("the volume is running out of space", log)
 		return
@@ -120,7 +120,7 @@ func (m *Map) ReleasePoints(log func(string)) {
 	if !ok {
 		return
 	}
-	points := snapshotsOf(holdings(m.v, &have, m.v.node.nowMs()), wire.HoldPoints)
+	points := snapshotsOf(holdings(m.v, &have), wire.HoldPoints)
 	benefit, known := m.ownBenefit(points)
 	if !known {
 		return
@@ -155,7 +155,7 @@ func (v *Volume) offer(list []holding) *holding {
 // reportHoldings tells status and the other nodes what the volume holds, and would release next.
 func reportHoldings(v *Volume, out *wire.PoolReport) {
 	u := &v.Map.upkeep
-	list := holdings(v, &u.have, v.node.nowMs())
+	list := holdings(v, &u.have)
 	for i := range list {
 		h := list[i].Holding
 		h.Bytes = max(h.Bytes, v.Map.reclaim.measured.bytes(&list[i]))
@@ -199,7 +199,7 @@ func (v *Volume) GiveWay(step wire.ReclaimStep, need Need, log func(string)) {
 		return
 	}
 	m.upkeep.have, m.upkeep.deleting = have, false
-	h := v.offer(holdings(v, &have, v.node.nowMs()))
+	h := v.offer(holdings(v, &have))
 	if h == nil || h.Kind.Step() != step { // the offer is outdated
 		return
 	}

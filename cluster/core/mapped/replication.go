@@ -101,7 +101,7 @@ func (m *Map) SetOthersTight(yes bool) { m.reclaim.othersTight = yes }
 // prunePoints deletes a received point that the retention no longer keeps, if there is one.
 func (v *Volume) prunePoints() bool {
 	u := &v.Map.upkeep
-	gen, ok := replication.Surplus(&u.have, v.node.nowMs())
+	gen, ok := replication.Surplus(&u.have, v.node.clock())
 	if !ok || u.isSending(v.node.now, gen) {
 		return false
 	}

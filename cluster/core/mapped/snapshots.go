@@ -77,7 +77,7 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 		if n := int(q.Schedule.Hourly) + int(q.Schedule.Daily) + int(q.Schedule.Weekly); n > scheduledMax {
 			return fmt.Errorf("a schedule keeps %d snapshots at most, not %d", scheduledMax, n)
 		}
-		return nil
+		return membership.CheckTimezone(q.Schedule.Timezone)
 	case q.Op != wire.SnapshotCreate && q.ID != "":
 		return nil
 	}
@@ -345,6 +345,10 @@ func (c *snapshotCall) remove() {
 
 func (c *snapshotCall) schedule() {
 	out := &wire.SnapshotReply{Schedule: c.q.Schedule}
+	if c.q.Schedule.Timezone != "" && !c.node.Known.State.Has(membership.CapScheduleZones) {
+		c.end(nil, fmt.Errorf("a time zone needs a higher %w: clade upgrade finish", membership.ErrFeature))
+		return
+	}
 	if c.m == nil { // it is switched off
 		c.end(out, nil)
 		return

@@ -175,16 +175,17 @@ func (u *upkeep) isSending(nowNs int64, gen uint32) bool {
 // followSchedule takes the snapshot that is due, or deletes a scheduled one that is past its
 // retention. Manual snapshots always stay.
 func (v *Volume) followSchedule() {
-	m, u, nowMs := v.Map, &v.Map.upkeep, v.node.nowMs()
+	m, u, clock := v.Map, &v.Map.upkeep, v.node.clock()
+	nowMs := clock.NowMs
 	keep, gen, drop := u.have.Keep, uint32(0), false
 	if u.prune && !keep.Off() {
-		gen, drop = keep.Surplus(u.have.Snapshots)
+		gen, drop = keep.Surplus(clock, u.have.Snapshots)
 		u.prune = drop
 	}
 	switch {
 	case drop && !u.isSending(v.node.now, gen):
 		v.deleteSurplus(gen, "scheduled snapshot", (*blockmap.Keeper).Expire)
-	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(nowMs, u.have.TakenMs, m.short()):
+	case nowMs != 0 && (nowMs >= u.retryMs || nowMs < u.retryMs-60_000) && keep.Due(clock, u.have.TakenMs, m.short()):
 		s := v.newSnapshot(freeName(u.have.Snapshots, "auto-", nowMs), 0, uint64(nowMs))
 		s.Flags = blockmap.Scheduled
 		m.runJob(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) }, func(err error) {
@@ -200,7 +201,7 @@ func (v *Volume) followSchedule() {
 // lack of space is left out, because the status reports that itself.
 func (v *Volume) scheduleError() string {
 	m, u, nowMs := v.Map, &v.Map.upkeep, v.node.nowMs()
-	if nowMs == 0 || m.Replica() || m.Receiving() || !u.have.Keep.Due(nowMs, u.have.TakenMs, m.short()) {
+	if nowMs == 0 || m.Replica() || m.Receiving() || !u.have.Keep.Due(v.node.clock(), u.have.TakenMs, m.short()) {
 		u.scheduleErr, u.dueNs = nil, 0
 		return ""
 	}

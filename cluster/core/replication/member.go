@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/raid/blockmap"
+	"clade/raid/clustertime"
 )
 
 // This file has what the owner of one member of a replicated group decides. group.go has the
@@ -140,7 +141,7 @@ func (c *Call) sharedName() string {
 
 // surplusOfMember is Surplus for a replica in a group. A point without a mark belongs to a set that
 // was never recorded. The last two stay, because the other members may still be receiving them.
-func surplusOfMember(has *blockmap.Result) (gen uint32, ok bool) {
+func surplusOfMember(has *blockmap.Result, clock clustertime.Clock) (gen uint32, ok bool) {
 	var released []blockmap.Snapshot
 	complete := find(has, has.Link.Group.Complete)
 	for i, s := range has.Snapshots {
@@ -153,7 +154,7 @@ func surplusOfMember(has *blockmap.Result) (gen uint32, ok bool) {
 			released = append(released, s)
 		}
 	}
-	return has.Link.Keep.SurplusPoint(released)
+	return has.Link.Keep.SurplusPoint(clock, released)
 }
 
 // CheckDeletion returns why an operator may not delete a snapshot that a replica needs for a set.

@@ -1,11 +1,8 @@
 package replication
 
-import "clade/raid/blockmap"
-
-const (
-	hourMs = 3600_000
-	dayMs  = 24 * hourMs
-	weekMs = 7 * dayMs
+import (
+	"clade/raid/blockmap"
+	"clade/raid/clustertime"
 )
 
 // Surplus returns a received point that the retention no longer keeps, for blockmap.Keeper.Prune.
@@ -14,18 +11,17 @@ const (
 // (R5). A promoted volume receives no newer ones, so its points expire by the clock (R25). That
 // time counts from the promotion, because a replica may hold much older points, and an operator who
 // recovers from one of them may need the others. If that time is unknown, the points stay.
-func Surplus(has *blockmap.Result, nowMs int64) (gen uint32, ok bool) {
+func Surplus(has *blockmap.Result, clock clustertime.Clock) (gen uint32, ok bool) {
 	keep := has.Link.Keep
 	switch {
 	case has.Link.Role == Replica && grouped(&has.Link):
-		return surplusOfMember(has)
+		return surplusOfMember(has, clock)
 	case has.Link.Role == Replica:
-		return keep.SurplusPoint(has.Snapshots)
+		return keep.SurplusPoint(clock, has.Snapshots)
 	case has.Link.Role == Standalone && keep.Off(): // earlier releases forgot the retention
 		return 0, false
 	}
-	longestMs := max(int64(keep.Hourly)*hourMs, int64(keep.Daily)*dayMs, int64(keep.Weekly)*weekMs, hourMs)
-	expired := has.Link.PromotedMs != 0 && nowMs-has.Link.PromotedMs > longestMs
+	expired := has.Link.PromotedMs != 0 && clock.Passed(has.Link.PromotedMs, keep.LongestMs())
 	if s := Leftover(has); s != nil && (expired || has.Link.Names(s.ID)) {
 		return s.Gen, true // one that the link names has been released for space
 	}

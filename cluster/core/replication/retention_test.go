@@ -5,6 +5,11 @@ import (
 	"testing"
 )
 
+const (
+	hourMs = 3600_000
+	dayMs  = 24 * hourMs
+)
+
 func TestTheMostRecoveryPoints(t *testing.T) {
 	if testing.Short() {
 		t.Skip("replicates a thousand points")

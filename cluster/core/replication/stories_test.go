@@ -8,6 +8,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/clustertime"
 )
 
 // A story shows a rule in the situation that it is there for. The checker watches here too.
@@ -263,7 +264,7 @@ var stories = map[string]func(w *world, prod, dr *side){
 		expect(err == nil && kept > 0, "a promotion deletes the history")
 		upgraded := dr.seen
 		upgraded.Link.PromotedMs = 0
-		_, expires := Surplus(&upgraded, w.nowMs+30*dayMs)
+		_, expires := Surplus(&upgraded, clustertime.Clock{NowMs: w.nowMs + 30*dayMs})
 		expect(!expires, "an upgrade deletes the history of a volume that an earlier release has promoted")
 		expect(len(Expendable(&dr.seen)) == kept+1, "a primary's received points do not give way to writes")
 		w.nowMs += 2*dayMs + hourMs

@@ -11,6 +11,7 @@ import (
 
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/clustertime"
 )
 
 const (
@@ -488,7 +489,7 @@ func (a *actor) upkeep() {
 		k.Step(true)
 	}
 	if has, known := k.Have(); known {
-		if gen, ok := Surplus(&has, a.w.nowMs+a.s.skewMs); ok {
+		if gen, ok := Surplus(&has, clustertime.Clock{NowMs: a.w.nowMs + a.s.skewMs}); ok {
 			for _, s := range has.Snapshots {
 				a.w.pruned[s.ID] = a.w.pruned[s.ID] || s.Gen == gen
 			}

@@ -9,11 +9,12 @@ import (
 	"clade/cluster/api"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 // SeriesOf describes a series.
-func (s *Status) SeriesOf(state *membership.State, x *membership.Series, nowMs int64) api.BackupSeries {
-	out := SeriesOf(state, x, nowMs)
+func (s *Status) SeriesOf(state *membership.State, x *membership.Series, clock clustertime.Clock) api.BackupSeries {
+	out := SeriesOf(state, x, clock)
 	if why := s.BackupPause(x.Volumes(state)); why != "" && x.Idle == nil {
 		out.Paused = why
 		out.Overdue = false
@@ -22,12 +23,13 @@ func (s *Status) SeriesOf(state *membership.State, x *membership.Series, nowMs i
 }
 
 // SeriesOf describes a series as far as the state tells, which is complete for an idle one.
-func SeriesOf(s *membership.State, x *membership.Series, nowMs int64) api.BackupSeries {
+func SeriesOf(s *membership.State, x *membership.Series, clock clustertime.Clock) api.BackupSeries {
+	nowMs := clock.NowMs
 	out := api.BackupSeries{ID: x.ID, Repository: x.Repository, Keep: api.BackupKeep(x.Keep), Backups: x.Backups,
 		LastMs: x.Last.TimeMs, LastRun: x.Committed, ReadBytes: x.Last.ReadBytes, UploadedBytes: x.Last.UploadedBytes,
 		Full: x.Last.Full, Overdue: x.Overdue(nowMs), Damage: api.BackupDamage(x.Damage), Error: x.Error,
 		Running: RunOf(s, x.Claim), Restoring: len(x.Pinned(nowMs)) > 0, Queued: x.Lane > 0 && x.Claim == nil,
-		Idle: x.Idle != nil, Start: string(x.Start), VerifiedMs: x.Verification.DoneMs,
+		Idle: x.Idle != nil, Start: string(x.Start), Timezone: x.Timezone, VerifiedMs: x.Verification.DoneMs,
 		VerifyError: x.Verification.Error, Acknowledged: x.Verification.Acknowledged, Lost: lostBefore(s, x)}
 	out.Volume, out.Group = x.Names(s)
 	var createdMs int64
@@ -44,7 +46,7 @@ func SeriesOf(s *membership.State, x *membership.Series, nowMs int64) api.Backup
 	}
 	if err := s.Backups().Writable(x.Repository); err != nil {
 		out.Paused = err.Error()
-	} else if r, _ := s.Backups().Repository(x.Repository); out.Running == nil && x.Due(nowMs) != "" {
+	} else if r, _ := s.Backups().Repository(x.Repository); out.Running == nil && x.Due(clock) != "" {
 		out.Error = cmp.Or(r.Error, out.Error)
 		if x.VerifyOverdue(nowMs) {
 			out.VerifyError = cmp.Or(r.Error, out.VerifyError)
@@ -123,7 +125,7 @@ func addBackups(w *View, out *Status) {
 		if len(volumes) == 0 {
 			continue
 		}
-		series := out.SeriesOf(w.State, x, w.WallMs)
+		series := out.SeriesOf(w.State, x, w.clock())
 		for _, id := range volumes {
 			own := series
 			if !slices.Contains(x.Last.Volumes, id) { // it has joined the group since
@@ -146,12 +148,12 @@ func BackupKeepText(k api.BackupKeep) string {
 	return cmp.Or(strings.Join(parts, ", "), "no schedule")
 }
 
-// BackupScheduleText is BackupKeepText with the start time, which may be empty.
-func BackupScheduleText(k api.BackupKeep, start string) string {
-	if start == "" {
+// BackupScheduleText is BackupKeepText with the start time and its zone, which may be empty.
+func BackupScheduleText(k api.BackupKeep, start, timezone string) string {
+	if start == "" && timezone == "" {
 		return BackupKeepText(k)
 	}
-	return BackupKeepText(k) + ", at " + start + " UTC"
+	return BackupKeepText(k) + ", at " + cmp.Or(start, "00:00") + " " + cmp.Or(timezone, "UTC")
 }
 
 // BackupText sums a series up in one line.

@@ -60,7 +60,7 @@ func groupOf(w *View, g *membership.Group) api.Group {
 	}
 	dueSinceMs := w.WallMs - scheduleGraceMs
 	out.ScheduleOverdue = len(g.Volumes) > 0 && max(g.TakenMs, g.ScheduledMs) < dueSinceMs &&
-		blockmap.Schedule(g.Schedule).Due(dueSinceMs, g.TakenMs, false)
+		blockmap.Schedule(g.Schedule).Due(w.clock().At(dueSinceMs), g.TakenMs, false)
 	if r := g.Rollback; r != nil {
 		out.Closed = "its rollback waits for " + membership.ShortList(namesOf(s, r.Pending))
 	}

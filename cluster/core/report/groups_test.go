@@ -73,7 +73,7 @@ func TestGroupProblems(t *testing.T) {
 		c.group.ID, c.group.Name, c.group.Volumes = 1, "vm", []raid.VolumeID{1}
 		state := &membership.State{Groups: membership.Groups{All: []*membership.Group{&c.group}},
 			Volumes: []*membership.Volume{{Name: "os", Data: &raid.Volume{ID: 1}}}}
-		w, out := &View{State: state, WallMs: c.nowMs}, &Status{}
+		w, out := &View{State: state, ClusterTime: ClusterTime{WallMs: c.nowMs}}, &Status{}
 		addGroups(w, out)
 		groupProblems(w, out)
 		if (len(out.Problems) > 0) != (c.problem != "") || !strings.Contains(fmt.Sprint(out.Problems), c.problem) {

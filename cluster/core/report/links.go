@@ -47,11 +47,7 @@ func (w *View) addReplication(out *Status) {
 				l.news.LagMs += (w.NowNs - w.News.AtNs) / 1e6
 			}
 		}
-		ownersNowMs := w.WallMs
-		if h := w.heard(v.Owner); h != nil {
-			ownersNowMs += h.AheadMs
-		}
-		v.Replication = l.status(ownersNowMs)
+		v.Replication = l.status(w.WallMs)
 		if v.IsReplica() && v.Scrub.Lost > 0 {
 			replicaScrubProblem(out, v, !v.Replication.Damaged && l.news.CheckedLost == v.Scrub.Lost)
 		}
@@ -114,7 +110,7 @@ func (l *linkFacts) grouped() bool {
 	return (l.row != nil && l.row.Group.Members != 0) || (l.owner != nil && l.owner.Grouped)
 }
 
-func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
+func (l *linkFacts) status(nowMs int64) *api.Replication {
 	out := &api.Replication{Volume: l.volume.Name, Address: l.volume.Address, PeerLayout: l.news.PeerLayout,
 		Points: l.news.PeerPoints, LagSeconds: float64(l.news.LagMs) / 1000, Group: l.group}
 	replica := l.news.Role == replication.Replica
@@ -129,7 +125,7 @@ func (l *linkFacts) status(ownersNowMs int64) *api.Replication {
 		out.Peer = l.peer.Name
 	}
 	if o := l.owner; o != nil {
-		out.LagSeconds, out.Retention = float64(ownersNowMs-o.SyncedMs)/1000, api.Retention(o.Keep)
+		out.LagSeconds, out.Retention = float64(nowMs-o.SyncedMs)/1000, api.Retention(o.Keep)
 		out.Empty, out.Damaged = !o.Complete, o.Damaged || o.State == replication.ReplicaDamaged
 		replica = o.Role == replication.Replica
 		if replica {

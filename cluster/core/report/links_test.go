@@ -27,7 +27,7 @@ func newReplicaWorld() *replicaWorld {
 		news: ReplicationNews{Peers: []PeerNews{{ID: peer, Connected: true}},
 			Links: []LinkNews{{ID: link, Role: replication.Replica, LagMs: 5000}}},
 	}
-	w.View = View{Self: 1, WallMs: 100_000,
+	w.View = View{Self: 1, ClusterTime: ClusterTime{WallMs: 100_000},
 		Volumes: []KnownVolume{{Owned: &wire.VolumeReport{Pool: &wire.PoolReport{Replication: w.owner}}}},
 		State: &membership.State{Volumes: []*membership.Volume{{Data: &raid.Volume{ID: 1, Owner: 1}}},
 			Replication: membership.Replication{Peers: []membership.Peer{{ID: peer, Name: "prod"}},

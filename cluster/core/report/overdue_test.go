@@ -19,7 +19,7 @@ func TestExpiringTokensAlert(t *testing.T) {
 		{90, 15, ""}, {90, 14, "token ci expires in 14 days"}, {90, -1, "token ci has expired"}, {90, -15, ""},
 		{14, 1, ""},
 	} {
-		w := &View{WallMs: 1e12, State: &membership.State{}}
+		w := &View{ClusterTime: ClusterTime{WallMs: 1e12}, State: &membership.State{}}
 		endMs := w.WallMs + c.leftDays*testDayMs
 		w.State.Credentials.Tokens = []membership.Token{{Name: "forever", CreatedMs: 1},
 			{Name: "ci", CreatedMs: endMs - c.lifeDays*testDayMs, ExpiresMs: endMs}}
@@ -49,7 +49,7 @@ func TestAVolumeThatLostItsBackupLabelAlerts(t *testing.T) {
 		ageDays int64
 		want    bool
 	}{{"backup", 8, true}, {"backup", 9, false}, {"", 1, false}} {
-		w := &View{WallMs: 1e12, State: &membership.State{}}
+		w := &View{ClusterTime: ClusterTime{WallMs: 1e12}, State: &membership.State{}}
 		key := membership.SeriesKey{Repository: "nas", Subject: membership.Subject{Vol: 1}}
 		*w.State.Backups() = membership.Backups{Repositories: []membership.Repository{{Name: "nas"}},
 			Schedules: []membership.BackupSchedule{

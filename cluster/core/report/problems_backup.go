@@ -22,7 +22,7 @@ func backupProblems(w *View, out *Status) {
 	}
 	for _, row := range w.State.Backups().AllSeries() {
 		if row.Idle != nil || (row.Group != 0 && len(row.Volumes(w.State)) == 0) { // no volume lists it
-			x := SeriesOf(w.State, row, w.WallMs)
+			x := SeriesOf(w.State, row, w.clock())
 			verificationProblems(out, &x, "series-"+x.ID, cmp.Or(x.Volume, x.Group))
 		}
 	}

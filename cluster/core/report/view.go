@@ -9,6 +9,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/clustertime"
 )
 
 // View is what one node knows of the cluster at one moment: the input of Judge. Nothing in it
@@ -39,10 +40,20 @@ type View struct {
 	Conflicts Conflicts
 	Plan9     []aoe.MAC // hosts that lose data at the next long stall
 
-	WallMs int64 // the cluster's Unix time, which is the median of the nodes' wall clocks
-	News   News
+	ClusterTime
+	News News
 
 	whole *membership.State // nil unless Select has narrowed State
+}
+
+// ClusterTime tells what is due. Status deletes nothing, so it needs no jumps of the clock.
+type ClusterTime struct {
+	WallMs int64 // the cluster's Unix time, which is the median of the nodes' wall clocks
+	Zones  clustertime.Zones
+}
+
+func (t ClusterTime) clock() clustertime.Clock {
+	return clustertime.Clock{NowMs: t.WallMs, Zones: t.Zones}
 }
 
 // OwnLog describes this node's Raft log.

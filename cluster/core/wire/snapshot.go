@@ -128,6 +128,8 @@ type Schedule struct {
 	Weekly uint16 `json:"weekly"`
 	// When the disks are full, the newest one that is older than a day stays, and writes wait.
 	Wait bool `json:"wait"`
+
+	Timezone string `json:"timezone,omitempty"` // empty: UTC
 }
 
 // Off reports whether the schedule takes no snapshots.

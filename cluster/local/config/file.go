@@ -15,6 +15,7 @@ import (
 
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 )
 
 // Load reads config.toml from a data directory and fills in defaults; it is not validated yet, since flags may still
@@ -239,8 +240,8 @@ func (c *Config) checkValues(tree map[string]any) {
 		if !ok || value == nil {
 			return
 		}
-		if text, _ := value.(string); MonthNote(text) != "" {
-			note("%s = %s", key, MonthNote(text))
+		if text, _ := value.(string); timetext.MonthNote(text) != "" {
+			note("%s = %s", key, timetext.MonthNote(text))
 		}
 		canBeOff := key == "scrub" || key == "spare" || key == "timing.drain"
 		switch n, bare := value.(int64); {

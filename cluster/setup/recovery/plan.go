@@ -6,12 +6,12 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/dustin/go-humanize"
 	"github.com/google/uuid"
 
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/membership"
 	"clade/raid"
 )
@@ -306,5 +306,5 @@ func (s *Source) Written() string {
 	if s.WallMs == 0 {
 		return ""
 	}
-	return time.UnixMilli(s.WallMs).Format("2006-01-02 15:04:05")
+	return timetext.Local(s.WallMs)
 }

@@ -26,6 +26,9 @@ func PrintDryRun(cmd *cobra.Command, asJSON bool, result *api.Result) error {
 	for _, text := range result.Warnings {
 		fmt.Fprintln(w, Wrap("warning: "+text, "  ", Columns))
 	}
+	if result.Loss != "" {
+		fmt.Fprintln(w, Wrap("warning: "+result.Loss, "  ", Columns))
+	}
 	fmt.Fprintln(w, "this was a dry run: nothing was changed")
 	return nil
 }

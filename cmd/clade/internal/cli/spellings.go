@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"clade/cluster/local/config"
+	"clade/cluster/timetext"
 )
 
 // choiceFlags names the flags whose value is one of a few lowercase words.
@@ -30,7 +31,7 @@ func AcceptSpellings(cmd *cobra.Command) {
 			// Where the default is hours, a bare 24 does not mean seconds.
 			usual, _ := time.ParseDuration(f.DefValue)
 			f.Value = respelled{f.Value, func(text string) string {
-				if note := config.MonthNote(text); note != "" {
+				if note := timetext.MonthNote(text); note != "" {
 					cmd.PrintErrf("warning: --%s %s\n", f.Name, note)
 				}
 				return goDuration(text, usual < time.Hour)

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/backup/restore"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
+	"clade/raid/clustertime"
 )
 
 // backupClient reads and changes the cluster's records of backup series and agents.
@@ -37,8 +38,21 @@ func (bc backupClient) agents(ctx context.Context) (api.BackupAgents, error) {
 
 // now returns the time by which the cluster dates backups. This machine's may differ.
 func (bc backupClient) now(ctx context.Context) (time.Time, error) {
+	clock, err := bc.clock(ctx)
+	return time.UnixMilli(clock.NowMs), err
+}
+
+// clock is now with the jumps of that time, for commands that delete by age.
+func (bc backupClient) clock(ctx context.Context) (clustertime.Clock, error) {
 	agents, err := bc.agents(ctx)
-	return time.UnixMilli(cmp.Or(agents.NowMs, time.Now().UnixMilli())), err
+	clock := clustertime.Clock{NowMs: cmp.Or(agents.NowMs, time.Now().UnixMilli())}
+	if agents.Clock != nil {
+		clock.DoubtMs = agents.Clock.DoubtMs
+		for _, j := range agents.Clock.Jumps {
+			clock.Jumps = append(clock.Jumps, clustertime.Jump(j))
+		}
+	}
+	return clock, err
 }
 
 // endSeries makes a series idle, by ending the schedule of its volume or group.

@@ -33,7 +33,8 @@ Data is downloaded when it is read, and cached in up to 8 GiB of temporary files
 such as a journal's replay, also go to a temporary file: the backup never changes.
 These files are in TMPDIR, or else in /var/tmp. Reading damaged data gives an I/O error.
 
-TIME selects the newest backup at or before that time, in UTC. With a directory or URL and
+TIME selects the newest backup at or before that time or age. Without a zone, it is UTC.
+With a directory or URL and
 --key-file, this command needs no cluster. It needs root, and the module nbd or nbdfuse.`,
 		Example: "  clade backup connect db@2026-03-01 --from offsite",
 		RunE:    func(cmd *cobra.Command, args []string) error { return f.connectDevice(cmd, env, args[0]) },

@@ -19,6 +19,7 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -77,7 +78,7 @@ func printCreatedBackup(w io.Writer, x *api.BackupSeries) {
 		kind = "full"
 	}
 	fmt.Fprintf(w, "backed up %s@%s to %s: %s, %s read, %s uploaded\n", cmp.Or(x.Volume, x.Group),
-		time.UnixMilli(x.LastMs).UTC().Format("2006-01-02T15:04:05.000Z"), x.Repository, kind,
+		timetext.Exact(time.UnixMilli(x.LastMs).UTC()), x.Repository, kind,
 		humanize.IBytes(x.ReadBytes), humanize.IBytes(x.UploadedBytes))
 }
 

@@ -13,6 +13,7 @@ import (
 	"clade/cluster/backup"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -122,8 +123,8 @@ func (d *backupDeletion) check(b backup.Backup) (api.BackupSpec, error) {
 
 func checkUnlocked(b backup.Backup) error {
 	if b.LockedUntil.After(time.Now()) {
-		return refusal.Refuse(refusal.InUse, "", "object lock protects the backup %s@%s until at least %s UTC",
-			b.Name(), b.Stamp(), b.LockedUntil.UTC().Format(time.DateTime))
+		return refusal.Refuse(refusal.InUse, "", "object lock protects the backup %s@%s until at least %s",
+			b.Name(), b.Stamp(), timetext.Local(b.LockedUntil.UnixMilli()))
 	}
 	return nil
 }
@@ -131,6 +132,9 @@ func checkUnlocked(b backup.Backup) error {
 func (d *backupDeletion) deleteOne(at string) error {
 	name := d.row.Volume + d.row.Group + "@" + at
 	i := slices.IndexFunc(d.stored.Backups, func(b backup.Backup) bool { return b.Stamp() == at || b.Run == at })
+	if i < 0 {
+		i = onlyBackupAt(d.stored.Backups, at)
+	}
 	if i < 0 {
 		return refusal.Refuse(refusal.NotFound, "Give the exact time from: "+
 			refusal.Command("backup", "list", "--from", d.row.Repository), "the active series has no backup %s", name)

@@ -93,7 +93,7 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 	if c.rows, err = t.backups().series(cmd.Context()); err != nil { // a series may have begun during the listing
 		return nil, err
 	}
-	now, err := t.backups().now(cmd.Context())
+	clock, err := t.backups().clock(cmd.Context())
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (f *pruneFlags) choose(cmd *cobra.Command, t *Target, c *catalog) (idle []l
 		case active || foreign:
 		case !ageKnown && !named:
 			warn(cmd, fmt.Sprintf("the age of series %s is unknown, so only --series deletes it", s.ID))
-		case f.idle > 0 && now.Sub(newest.Time) < f.idle:
+		case f.idle > 0 && !clock.Passed(newest.Time.UnixMilli(), f.idle.Milliseconds()):
 		case locked != nil:
 			return nil, fmt.Errorf("%w; to prune other series, raise --idle or use --series", locked)
 		case len(idle) > 0 && idle[0].ClusterName == f.query.Cluster && idle[0].Cluster != newest.Cluster:

@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/backup"
 	"clade/cluster/client"
@@ -37,6 +38,7 @@ type repositorySettings struct {
 	mbps          cli.Bandwidth
 	readOnly      bool
 	verifyPercent float64
+	confirmation
 }
 
 func (f *repositorySettings) add(cmd *cobra.Command) *cobra.Command {
@@ -51,7 +53,7 @@ func (f *repositorySettings) add(cmd *cobra.Command) *cobra.Command {
 	fl.Float64Var(&f.verifyPercent, "verify-percent", 0,
 		"share of the data that is read daily, from 0 to 100 (initially 3.3)")
 	addRouteFlags(cmd, &f.proxy, &f.addressing)
-	return cmd
+	return f.confirmation.add(cmd)
 }
 
 func addRouteFlags(cmd *cobra.Command, proxy, addressing *string) {
@@ -133,7 +135,7 @@ added.`,
 				return err
 			}
 			spec := api.BackupRepositorySpec{Name: args[0], URL: args[1], Settings: change}
-			return addRepository(cmd, env, spec, keyFile)
+			return addRepository(cmd, env, spec, keyFile, &f.confirmation)
 		},
 	})
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the encryption key; created if it does not exist")
@@ -141,7 +143,8 @@ added.`,
 	return env.repeat.addFlag(cmd)
 }
 
-func addRepository(cmd *cobra.Command, env *commandEnv, spec api.BackupRepositorySpec, keyFile string) error {
+func addRepository(cmd *cobra.Command, env *commandEnv, spec api.BackupRepositorySpec, keyFile string,
+	confirm *confirmation) error {
 	ctx := cmd.Context()
 	if filepath.IsAbs(spec.URL) {
 		spec.URL = filepath.Clean(spec.URL)
@@ -162,7 +165,17 @@ func addRepository(cmd *cobra.Command, env *commandEnv, spec api.BackupRepositor
 	}); err != nil {
 		return err
 	}
-	key, created, err := initRepository(cmd, config, keyFile)
+	planned := cli.Effects(fmt.Sprintf("Repository %s at %s is added, and created if it does not exist.",
+		spec.Name, spec.URL))
+	planned.Warnings = append(planned.Warnings, "The repository itself and the key file were not tested.")
+	planned.Loss = service.LockLoss(spec.Name, 0, *cmp.Or(spec.Settings.LockDays, new(uint16)))
+	if confirm.dryRun {
+		return env.out.dryRun(cmd, planned)
+	}
+	if err := confirm.guard(cmd, planned.Loss); err != nil {
+		return err
+	}
+	key, created, err := initRepository(cmd, config, keyFile, confirm)
 	if err != nil {
 		return err
 	}
@@ -188,14 +201,15 @@ func addRepository(cmd *cobra.Command, env *commandEnv, spec api.BackupRepositor
 
 // initRepository opens or creates a repository. A saved key usually belongs to an existing one, but
 // scripts also bring their own keys for new repositories.
-func initRepository(cmd *cobra.Command, config backup.Config, keyFile string) (key string, created bool, err error) {
+func initRepository(cmd *cobra.Command, config backup.Config, keyFile string, confirm *confirmation) (
+	key string, created bool, err error) {
 	answered := sync.OnceFunc(cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+config.URL))
 	defer answered()
 	return backup.InitAsking(cmd.Context(), config, keyFile, func(missing error) error {
 		answered()
 		warn(cmd, fmt.Sprintf("the key file %s exists, but %v. If you want a new repository, --create omits this "+
 			"warning", keyFile, missing))
-		return cli.Confirm(cmd, !atTerminal(cmd.InOrStdin()), "This creates a new, empty repository.")
+		return cli.Confirm(cmd, !confirm.asks(cmd), "This creates a new, empty repository.")
 	})
 }
 
@@ -247,7 +261,7 @@ func repositorySetCommand(env *commandEnv) *cobra.Command {
 		Use: "set NAME", Short: "Change a repository's credentials or settings", Args: cli.ExactArgs(1),
 		Long: `Change a repository's credentials or settings. A change to how it is accessed is tested
 first, which is possible only on a node. Changes apply from the next run on.
-A new key needs a new repository.`,
+A new key needs a new repository. A --lock above 90d is confirmed at a terminal.`,
 		Example: "  clade backup repository set off --credentials new.env\n  clade backup repository set off --mbps 50",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			change, err := f.change(cmd)
@@ -260,8 +274,17 @@ A new key needs a new repository.`,
 				return err
 			case change == api.BackupRepositoryUpdate{}:
 				return cli.WrongUsage(cmd, "give a setting to change, such as --credentials or --mbps")
+			case f.dryRun:
+				return previewRepository(cmd, env, args[0], change)
 			case change == harmless:
 				return updateRepository(cmd, env, args[0], change)
+			}
+			loss, err := lockLoss(cmd, env.node, args[0], change)
+			if err == nil {
+				err = f.guard(cmd, loss)
+			}
+			if err != nil {
+				return err
 			}
 			if _, err := env.node.repositories().openChanged(cmd, args[0], change); err != nil {
 				return err
@@ -274,6 +297,37 @@ A new key needs a new repository.`,
 			return err
 		},
 	})
+}
+
+// lockLoss says what a change commits to, if it makes a repository's object lock long.
+func lockLoss(cmd *cobra.Command, t *Target, name string, change api.BackupRepositoryUpdate) (string, error) {
+	if change.LockDays == nil {
+		return "", nil
+	}
+	all, err := askCurrent(cmd.Context(), t, func(c *client.Client) ([]api.BackupRepository, error) {
+		return c.Backups().Repositories(cmd.Context())
+	})
+	for _, r := range all {
+		if r.Name == name {
+			return service.LockLoss(name, r.LockDays, *change.LockDays), nil
+		}
+	}
+	return "", err
+}
+
+func previewRepository(cmd *cobra.Command, env *commandEnv, name string, change api.BackupRepositoryUpdate) error {
+	err := env.node.do(func(c *client.Client) error {
+		return errorOf(c.Backups().PreviewRepository(cmd.Context(), name, change))
+	})
+	if err != nil {
+		return err
+	}
+	planned := cli.Effects("The settings of repository " + name + " change, from the next run on.")
+	planned.Warnings = append(planned.Warnings, "The repository was not tested with these settings.")
+	if planned.Loss, err = lockLoss(cmd, env.node, name, change); err != nil {
+		return err
+	}
+	return env.out.dryRun(cmd, planned)
 }
 
 func updateRepository(cmd *cobra.Command, env *commandEnv, name string, change api.BackupRepositoryUpdate) error {

@@ -42,8 +42,8 @@ func backupRestoreCommand(env *commandEnv) *cobra.Command {
 		Use: "restore [VOLUME[@TIME]] [NEW]", Short: "Restore a volume, a group or a whole site into new volumes",
 		Long: `Restore a volume, a group or a whole site into new thin volumes. Nothing is overwritten.
 
-TIME selects the newest backup at or before that time, in UTC. NEW defaults to the original
-name. The members of a group named NEW are called NEW-MEMBER.
+TIME selects the newest backup at or before that time or age. Without a zone, it is UTC.
+NEW defaults to the original name. The members of a group named NEW are called NEW-MEMBER.
 
 A volume gets the original's properties, as far as they fit this cluster. --all also
 restores shelves, addresses and schedules. The preview and the result list what differs.
@@ -195,6 +195,13 @@ func (f *restoreFlags) siteJobs(cmd *cobra.Command, all []backup.Series, note fu
 	var since time.Time
 	if f.since > 0 {
 		since = time.Now().Add(-f.since)
+	}
+	selection := func(q backup.Query) []string {
+		chosen, _, _ := backup.Site(all, q, since) // finding none is a result too
+		return cli.Texts(chosen, func(c backup.Choice) string { return c.Run })
+	}
+	if text := zoneWarning(f.query, time.Now(), selection); text != "" {
+		note(text)
 	}
 	chosen, notes, err := backup.Site(all, f.query, since)
 	if err != nil && f.prefix == "" {

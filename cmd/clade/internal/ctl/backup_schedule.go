@@ -17,16 +17,18 @@ import (
 
 func backupScheduleCommand(env *commandEnv) *cobra.Command {
 	var x api.BackupSchedule
-	var off, dryRun bool
+	var off bool
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use: "schedule [VOLUME]", Short: "Set or show backup schedules", Args: cli.Args(cobra.MaximumNArgs(1)),
 		Long: `Set or show backup schedules. Without counts or --off, show them with their last backups.
 
-The first backup is taken immediately, and then one in each hour, day, week or month (UTC),
-whichever is the shortest with a count. --start sets the time of day; hourly backups use
-its minutes. Omitted settings are unchanged. If schedules overlap, the highest counts and
-the start time of the most specific one apply. --label and --all also cover future volumes,
-and a matching volume selects its whole group.
+The first backup is taken immediately, and then one in each hour, day, week or month,
+whichever is the shortest with a count. --start sets the time of day, in UTC or --timezone;
+hourly backups use its minutes. Omitted settings are unchanged. If schedules overlap, the
+highest counts, and the start and zone of the most specific one apply. --label and --all
+also cover future volumes, and a matching volume selects its whole group. If a change may
+delete backups, the command asks at a terminal, and otherwise warns.
 
 Once no schedule covers a volume, its backups stay, but its base snapshot is deleted, so
 a later backup is a full one.`,
@@ -36,14 +38,14 @@ a later backup is a full one.`,
   clade backup schedule`,
 		RunE: func(cmd *cobra.Command, args []string) (err error) {
 			x.Volume = cmp.Or(args...)
-			counts := slices.ContainsFunc([]string{"hourly", "daily", "weekly", "monthly", "start"},
+			counts := slices.ContainsFunc([]string{"hourly", "daily", "weekly", "monthly", "start", "timezone"},
 				cmd.Flags().Changed)
 			given := []bool{x.Volume != "", x.Group != "", x.Label != "", x.All}
 			switch selections := len(slices.DeleteFunc(given, func(yes bool) bool { return !yes })); {
 			case selections > 1, selections == 0 && (counts || off):
 				return cli.WrongUsage(cmd, "give exactly one of: a volume, --group, --label or --all")
 			case counts && off:
-				return cli.WrongUsage(cmd, "--off cannot be combined with counts or --start")
+				return cli.WrongUsage(cmd, "--off cannot be combined with counts, --start or --timezone")
 			case !counts && !off && selections == 1 && x.Repository != "":
 				return cli.WrongUsage(cmd, "give --hourly, --daily, --weekly, --monthly or --off")
 			}
@@ -66,7 +68,7 @@ a later backup is a full one.`,
 			if err != nil {
 				return err
 			}
-			return setBackupSchedule(cmd, env, x, dryRun)
+			return setBackupSchedule(cmd, env, x, &confirm)
 		},
 	}
 	f := cmd.Flags()
@@ -78,9 +80,11 @@ a later backup is a full one.`,
 	f.Uint16Var(&x.Keep.Daily, "daily", 0, "number of daily backups to retain")
 	f.Uint16Var(&x.Keep.Weekly, "weekly", 0, "number of weekly backups to retain")
 	f.Uint16Var(&x.Keep.Monthly, "monthly", 0, "number of monthly backups to retain")
-	f.StringVar(&x.Start, "start", "", "time of day at which backups start, as HH:MM in UTC (default 00:00)")
+	f.StringVar(&x.Start, "start", "", "time of day at which backups start, as HH:MM (default 00:00)")
+	f.StringVar(&x.Timezone, "timezone", "", timezoneUsage)
 	f.BoolVar(&off, "off", false, "end the schedule")
-	cli.DryRunFlag(cmd, &dryRun, "run all checks and show the effects, but change nothing")
+	cli.DryRunFlag(cmd, &confirm.dryRun, "run all checks and show the effects, but change nothing")
+	f.BoolVarP(&confirm.yes, "yes", "y", false, "do not ask for confirmation")
 	return cmd
 }
 
@@ -94,6 +98,7 @@ func keepOmittedCounts(cmd *cobra.Command, t *Target, x *api.BackupSchedule) err
 			continue
 		}
 		x.Start = *cmp.Or(ifGiven(cmd, "start", x.Start), &old.Start)
+		x.Timezone = *cmp.Or(ifGiven(cmd, "timezone", x.Timezone), &old.Timezone)
 		k := &x.Keep
 		k.Hourly = *cmp.Or(ifGiven(cmd, "hourly", k.Hourly), &old.Keep.Hourly)
 		k.Daily = *cmp.Or(ifGiven(cmd, "daily", k.Daily), &old.Keep.Daily)
@@ -106,21 +111,22 @@ func keepOmittedCounts(cmd *cobra.Command, t *Target, x *api.BackupSchedule) err
 	return err
 }
 
-func setBackupSchedule(cmd *cobra.Command, env *commandEnv, x api.BackupSchedule, dryRun bool) error {
-	set := func(c *client.Client) (*api.Result, error) {
-		return c.Backups().SetSchedule(cmd.Context(), x, api.ActionOptions{DryRun: dryRun})
-	}
-	if dryRun {
-		return env.dryRun(cmd, set)
-	}
-	return show(cmd, env, func(w io.Writer, result *api.Result) {
-		for _, text := range result.Effects {
-			fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+func setBackupSchedule(cmd *cobra.Command, env *commandEnv, x api.BackupSchedule, confirm *confirmation) error {
+	set := func(dryRun bool) func(*client.Client) (*api.Result, error) {
+		return func(c *client.Client) (*api.Result, error) {
+			return c.Backups().SetSchedule(cmd.Context(), x, api.ActionOptions{DryRun: dryRun})
 		}
-		for _, text := range result.Warnings {
-			warn(cmd, text)
-		}
-	}, set)
+	}
+	return confirm.guarded(cmd, env, func() (*api.Result, error) { return ask(env.node, set(true)) }, func() error {
+		return show(cmd, env, func(w io.Writer, result *api.Result) {
+			for _, text := range result.Effects {
+				fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))
+			}
+			for _, text := range result.Warnings {
+				warn(cmd, text)
+			}
+		}, set(false))
+	})
 }
 
 func selectionText(x api.BackupSchedule) string {
@@ -170,7 +176,7 @@ func showBackupSchedules(cmd *cobra.Command, env *commandEnv, only api.BackupSch
 func printBackupSchedules(w io.Writer, all backupSchedules) {
 	tw := cli.PlainTable(w, "SCHEDULE FOR", "REPOSITORY", "KEEPS")
 	for _, x := range all.Schedules {
-		tw.AppendRow([]any{selectionText(x), x.Repository, report.BackupScheduleText(x.Keep, x.Start)})
+		tw.AppendRow([]any{selectionText(x), x.Repository, report.BackupScheduleText(x.Keep, x.Start, x.Timezone)})
 	}
 	if len(all.Schedules) == 0 {
 		fmt.Fprintln(w, "no backups are scheduled; see: clade backup schedule --help")
@@ -199,7 +205,7 @@ func printBackups(line fieldPrinter, list []api.BackupSeries, nowMs int64) {
 		if x.Group != "" {
 			where += ", with group " + x.Group
 		}
-		line("backup", "to %s (%s): %s", where, report.BackupScheduleText(x.Keep, x.Start),
+		line("backup", "to %s (%s): %s", where, report.BackupScheduleText(x.Keep, x.Start, x.Timezone),
 			report.BackupText(&x, nowMs))
 	}
 }

@@ -13,16 +13,15 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/events"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
 const (
-	eventTime = "2006-01-02 15:04:05.000"
 	// followBacklog is how many earlier events --follow prints by default.
 	followBacklog = 20
 )
@@ -38,8 +37,8 @@ func NewEventsCommand() *cobra.Command {
 		Long: `Show what has happened in the cluster, the oldest event first.
 
 Every node keeps the newest 100,000 events of the whole cluster, also across restarts, and answers
-without a quorum. Times are in this machine's time zone. With --follow, --json prints one event per
-line instead of an array.`,
+without a quorum. Times are in this machine's time zone, as is a --since without a zone. With
+--follow, --json prints one event per line instead of an array.`,
 		Example: `  clade events --since 12h --severity warning
   clade events --volume db --kind failover,handoff
   clade events --follow --json`,
@@ -81,11 +80,11 @@ func completeEventQuery(cmd *cobra.Command, q *api.EventQuery, follow bool) erro
 		return refusal.UsageError("--severity must be info, warning or error, not %.40q", q.Severity)
 	}
 	if q.Since != "" {
-		since, err := service.ParseSince(q.Since, time.Now())
+		since, err := timetext.Parse(q.Since, time.Now())
 		if err != nil {
 			return refusal.UsageError("--since: %w", err)
 		}
-		q.Since = since.Format(time.RFC3339Nano)
+		q.Since = since.First.Format(time.RFC3339Nano)
 	}
 	switch {
 	case cmd.Flag("limit").Changed && q.Limit < 1:
@@ -141,5 +140,6 @@ func followEvents(cmd *cobra.Command, env *commandEnv, q api.EventQuery) error {
 }
 
 func eventLine(e *api.Event) string {
-	return fmt.Sprintf("%s  %-7s  %-14s  %s", time.UnixMilli(e.TimeMs).Format(eventTime), e.Severity, e.Kind, e.Message)
+	return fmt.Sprintf("%s  %-7s  %-14s  %s", timetext.Exact(time.UnixMilli(e.TimeMs)), e.Severity, e.Kind,
+		e.Message)
 }

@@ -6,15 +6,16 @@ import (
 	"io"
 	"slices"
 	"strings"
-	"time"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -193,14 +194,14 @@ func printGroups(w io.Writer, groups []api.Group) {
 		fmt.Fprintln(w, "there are no groups. To create one: clade group create NAME VOLUME...")
 		return
 	}
-	tw := cli.PlainTable(w, "GROUP", "HEALTH", "SNAPSHOTS", "NEWEST (UTC)", "SCHEDULE", "VOLUMES")
+	tw := cli.PlainTable(w, "GROUP", "HEALTH", "SNAPSHOTS", "NEWEST", "SCHEDULE", "VOLUMES")
 	for _, g := range groups {
 		newest, schedule := "-", "-"
 		if g.NewestSnapshotMs != 0 {
-			newest = utcText(g.NewestSnapshotMs)
+			newest = timetext.Local(g.NewestSnapshotMs)
 		}
 		if keep := wire.Schedule(g.Schedule); !keep.Off() {
-			schedule = keptText(keep)
+			schedule = service.KeptText(keep)
 		}
 		tw.AppendRow([]any{g.Name, report.HealthText(g.Health, g.Condition), g.SnapshotCount, newest, schedule,
 			membership.ShortList(g.Volumes)})
@@ -219,8 +220,6 @@ func printGroupSummary(w io.Writer, groups []api.Group) {
 	}
 }
 
-func utcText(ms int64) string { return time.UnixMilli(ms).UTC().Format(time.DateTime) }
-
 func groupShowCommand(env *commandEnv) *cobra.Command {
 	return &cobra.Command{
 		Use: "show GROUP", Short: "Show the details of a group", Args: cli.ExactArgs(1),
@@ -233,9 +232,9 @@ func groupShowCommand(env *commandEnv) *cobra.Command {
 				if g.Closed != "" {
 					line("", "%s", g.Closed)
 				}
-				line("snapshots", "%d; the group %s", g.SnapshotCount, scheduleText(wire.Schedule(g.Schedule)))
+				line("snapshots", "%d; the group %s", g.SnapshotCount, service.ScheduleText(wire.Schedule(g.Schedule)))
 				if g.NewestSnapshotMs != 0 {
-					line("newest", "%s UTC; see: %s", utcText(g.NewestSnapshotMs),
+					line("newest", "%s; see: %s", timetext.Local(g.NewestSnapshotMs),
 						refusal.Command("group", "snapshots", g.Name))
 				}
 				if g.IsReplica() {

@@ -9,10 +9,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -122,7 +124,7 @@ func printGroupSnapshots(w io.Writer, list []api.GroupSnapshot, group string) {
 			refusal.Command("group", "snapshot", cmp.Or(group, "GROUP"), "NAME"))
 		return
 	}
-	tw := cli.PlainTable(w, "NAME", "TAKEN (UTC)", "KIND", "STATE", "VOLUMES")
+	tw := cli.PlainTable(w, "NAME", "TAKEN", "KIND", "STATE", "VOLUMES")
 	for _, x := range list {
 		state := "complete"
 		if !x.Complete {
@@ -130,7 +132,7 @@ func printGroupSnapshots(w io.Writer, list []api.GroupSnapshot, group string) {
 		} else if x.Suspect {
 			state = "may be damaged"
 		}
-		tw.AppendRow([]any{x.Group + "@" + x.Name, utcText(x.CreatedMs), x.Kind, state,
+		tw.AppendRow([]any{x.Group + "@" + x.Name, timetext.Local(x.CreatedMs), x.Kind, state,
 			membership.ShortList(memberNames(&x))})
 	}
 	tw.Render()
@@ -162,25 +164,34 @@ func groupScheduleCommand(env *commandEnv) *cobra.Command {
 		Long: `Set or show the schedule of automatic group snapshots.
 
 The group retains the first snapshot of each of the given number of hours, days and weeks,
-in UTC. The first one is taken immediately. Omitted numbers are unchanged. A scheduled group
-snapshot expires, or is deleted when the disks are full, only as a whole.`,
+in UTC or --timezone. The first one is taken immediately. Omitted settings are unchanged.
+If a change would delete snapshots, the command asks at a terminal, and otherwise warns.
+A scheduled group snapshot expires, or is deleted when the disks are full, only as a whole.`,
 		Example: "  clade group schedule vm1 --hourly 24 --daily 7\n  clade group schedule vm1 --off",
 		RunE: aboutGroup(env.node, func(cmd *cobra.Command, _ []string, g *api.Group) error {
-			have := &g.Schedule
-			if f.dryRun {
-				return rehearseGroupSchedule(cmd, env, g, f.over(cmd, wire.Schedule(*have)))
+			want := api.Schedule(f.over(cmd, wire.Schedule(g.Schedule)))
+			if wire.Schedule(want).Off() && f.keep.Timezone != "" {
+				return cli.WrongUsage(cmd, "group %s has no schedule: give --hourly, --daily or --weekly as well",
+					g.Name)
 			}
-			if want := api.Schedule(f.over(cmd, wire.Schedule(*have))); want != *have {
-				var err error
-				have, err = askGroups(env.node, func(c client.Groups) (*api.Schedule, error) {
+			show := func(have *api.Schedule) error {
+				return env.out.print(cmd, have, func(w io.Writer) {
+					fmt.Fprintf(w, "group %s %s\n", g.Name, service.ScheduleText(wire.Schedule(*have)))
+				})
+			}
+			if want == g.Schedule && !f.dryRun {
+				return show(&want)
+			}
+			return f.guarded(cmd, env, func() (*api.Result, error) {
+				return previewGroupSchedule(cmd, env.node, g, want)
+			}, func() error {
+				have, err := askGroups(env.node, func(c client.Groups) (*api.Schedule, error) {
 					return c.SetSchedule(cmd.Context(), api.GroupByID(g.ID), want)
 				})
 				if err != nil {
 					return err
 				}
-			}
-			return env.out.print(cmd, have, func(w io.Writer) {
-				fmt.Fprintf(w, "group %s %s\n", g.Name, scheduleText(wire.Schedule(*have)))
+				return show(have)
 			})
 		}),
 	})

@@ -4,13 +4,13 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -30,7 +30,7 @@ func NewInvitationCommand() *cobra.Command {
 			return env.out.print(cmd, open, func(w io.Writer) {
 				tw := cli.PlainTable(w, "ID", "KIND", "NAME", "EXPIRES")
 				for _, i := range open {
-					expires := time.UnixMilli(i.ExpiresMs).Format("2006-01-02 15:04")
+					expires := timetext.Local(i.ExpiresMs)
 					if i.ExpiresMs == membership.NeverExpiresMs {
 						expires = "never (join secret)"
 					}

@@ -4,13 +4,13 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"time"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -63,7 +63,7 @@ admits any number of machines, through any node, until 'clade invitation revoke'
 				}
 				out = map[string]any{"token": token, "command": refusal.Command("join", token), "until_ms": c.UntilMs}
 				note = "Run this on the new machine. It works once, until " +
-					time.UnixMilli(c.UntilMs).Format("2006-01-02 15:04") + "."
+					timetext.Local(c.UntilMs) + "."
 			}
 			if self.Rack != "" {
 				note += "\nThis cluster has racks, so add the machine's: --rack NAME"

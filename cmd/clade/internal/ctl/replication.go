@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -162,7 +163,7 @@ func startedText(x *api.Replication, isNew bool) string {
 
 func replicationSetCommand(env *commandEnv) *cobra.Command {
 	var settings linkSettings
-	var dryRun bool
+	var confirm confirmation
 	set := func(cmd *cobra.Command, it replicated) error {
 		change := settings.given(cmd)
 		if change == (api.ReplicationUpdate{}) {
@@ -171,40 +172,55 @@ func replicationSetCommand(env *commandEnv) *cobra.Command {
 		if err := it.withStatus(cmd, env.node); err != nil {
 			return err
 		}
-		change.DryRun = dryRun
-		x, err := replicate(env.node, func(r client.Replication) (*api.Replication, error) {
-			return it.client(r).Update(cmd.Context(), it.ref, change)
-		})
-		if err != nil {
-			return err
+		update := func(dryRun bool) (*api.Replication, error) {
+			change.DryRun = dryRun
+			return replicate(env.node, func(r client.Replication) (*api.Replication, error) {
+				return it.client(r).Update(cmd.Context(), it.ref, change)
+			})
 		}
-		if dryRun {
-			return env.out.effects(cmd, settingsEffect(x, change))
+		apply := func() error {
+			x, err := update(false)
+			if err != nil {
+				return err
+			}
+			there := fmt.Sprintf("run on %s: %s", x.Peer, report.PeerCommand(x, "set"))
+			if x.Role == api.RolePrimary && changesRetention(change) {
+				warn(cmd, "this retention applies only while "+report.NearSide(x)+" is a replica. "+
+					"For the present replica, "+there)
+			}
+			if x.Role == api.RolePrimary && it.link != nil && x.IntervalSeconds > it.link.IntervalSeconds {
+				warn(cmd, "the replica's alert threshold does not follow. To raise it, "+there+" --every "+
+					settings.every.String())
+			}
+			return env.out.print(cmd, x, func(w io.Writer) { printReplication(fieldsTo(w), x) })
 		}
-		there := fmt.Sprintf("run on %s: %s", x.Peer, report.PeerCommand(x, "set"))
-		if x.Role == api.RolePrimary && changesRetention(change) {
-			warn(cmd, "this retention applies only while "+report.NearSide(x)+" is a replica. "+
-				"For the present replica, "+there)
+		if !confirm.dryRun && !changesRetention(change) {
+			return apply()
 		}
-		if x.Role == api.RolePrimary && it.link != nil && x.IntervalSeconds > it.link.IntervalSeconds {
-			warn(cmd, "the replica's alert threshold does not follow. To raise it, "+there+" --every "+
-				settings.every.String())
-		}
-		return env.out.print(cmd, x, func(w io.Writer) { printReplication(fieldsTo(w), x) })
+		return confirm.guarded(cmd, env, func() (*api.Result, error) {
+			x, err := update(true)
+			if err != nil {
+				return nil, err
+			}
+			planned := cli.Effects(settingsEffect(x, change))
+			planned.Loss = x.Loss
+			return planned, nil
+		}, apply)
 	}
 	cmd := &cobra.Command{
 		Use: "set VOLUME", Short: "Change the interval, alert threshold or retention",
 		Long: `Change the interval, alert threshold or retention of a replicated volume.
 
 Each cluster has its own settings, and cannot change those of its peer. Set the retention on
-the replica; a lower one deletes the surplus recovery points. Set the interval and the alert
-threshold on both sides: the replica derives its default threshold from its own interval.`,
+the replica. If a lower one would delete recovery points, the command asks at a terminal,
+and otherwise warns. Set the interval and the alert threshold on both sides: the replica
+derives its default threshold from its own interval.`,
 		Example: "  prod# clade replication set e7.1 --every 5m\n" +
 			"  dr#   clade replication set e9.20 --every 5m --daily 90",
 	}
 	onOne(env.node, cmd, set)
 	settings.addFlags(cmd)
-	return cli.WithDryRun(&dryRun, cmd)
+	return confirm.add(cmd)
 }
 
 // settingsEffect says whether a change of settings deletes recovery points.
@@ -213,11 +229,14 @@ func settingsEffect(x *api.Replication, change api.ReplicationUpdate) string {
 	keep := wire.Schedule{Hourly: *cmp.Or(change.Hourly, &old.Hourly), Daily: *cmp.Or(change.Daily, &old.Daily),
 		Weekly: *cmp.Or(change.Weekly, &old.Weekly)}
 	lowered := keep.Hourly < old.Hourly || keep.Daily < old.Daily || keep.Weekly < old.Weekly
+	if x.Loss != "" && x.Role != api.RoleReplica {
+		return "The settings of this side change."
+	}
 	if !lowered || x.Role != api.RoleReplica {
 		return "The settings of this side change. No recovery point is deleted because of that."
 	}
 	return fmt.Sprintf("The retention falls to %s. The replica has %s, and those beyond the retention are deleted.",
-		cmp.Or(keptText(keep), "the newest point"), cli.Plural(x.Points, "recovery point"))
+		cmp.Or(service.KeptText(keep), "the newest point"), cli.Plural(x.Points, "recovery point"))
 }
 
 func replicationStopCommand(env *commandEnv) *cobra.Command {

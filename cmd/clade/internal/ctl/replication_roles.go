@@ -10,9 +10,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -150,7 +150,7 @@ replicas whose replication had been stopped, and also works after 'clade peer re
 	cmd.Flags().StringVar(&opt.At, "at", "",
 		"with --force: the snapshot to promote (see clade snapshot list, or group snapshots)")
 	cmd.Flags().StringVar(&opt.Before, "before", "",
-		"with --force: go back to this time in UTC, or age, as in 14:30 or 6h")
+		"with --force: go back to this time or age, as in 14:30 or 6h; without a zone, it is UTC")
 	cmd.Flags().BoolVar(&opt.Schedule, "schedule", false, "also schedule snapshots, with the replica's retention")
 	return cmd
 }
@@ -169,7 +169,7 @@ func readPointFlags(cmd *cobra.Command, opt *api.PromoteOptions) error {
 	case !given("before"):
 		return nil
 	}
-	before, err := service.ParseSince(opt.Before, time.Now().UTC())
+	before, err := timetext.Parse(opt.Before, time.Now().UTC())
 	switch {
 	case err != nil && given("at"):
 		return cli.WrongUsage(cmd, "--at names a snapshot of one volume; with --peer, use --before TIME")
@@ -178,7 +178,11 @@ func readPointFlags(cmd *cobra.Command, opt *api.PromoteOptions) error {
 	case !opt.Force:
 		return cli.WrongUsage(cmd, "--before discards later writes, so it needs --force")
 	}
-	opt.Before = before.Format(time.RFC3339Nano) // an age must not move between the preview and the change
+	if local, differs := localReading(opt.Before, time.Now()); differs {
+		warn(cmd, zonelessNote(opt.Before, "go back to another time", local.First))
+	}
+	// An age must not move between the preview and the change.
+	opt.Before = before.First.Format(time.RFC3339Nano)
 	return nil
 }
 

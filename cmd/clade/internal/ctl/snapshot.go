@@ -14,6 +14,7 @@ import (
 	"clade/cluster/core/volref"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/raid/blockmap"
 )
@@ -100,7 +101,7 @@ func checkCreate(cmd *cobra.Command, args []string) error {
 	return nil
 }
 
-func takenText(s *wire.Snapshot) string { return utcText(s.CreatedMs) }
+func takenText(s *wire.Snapshot) string { return timetext.Local(s.CreatedMs) }
 
 func snapshotDeleteCommand(env *commandEnv) *cobra.Command {
 	var f confirmation
@@ -131,7 +132,7 @@ is exported, has clones, or is the base of an unfinished receive cannot be delet
 				if err != nil {
 					return err
 				}
-				loss := fmt.Sprintf("Snapshot %s, taken at %s UTC, will be lost.",
+				loss := fmt.Sprintf("Snapshot %s, taken at %s, will be lost.",
 					namedSnapshot(v, x.Name), takenText(x))
 				if !slices.Contains(losses, loss) {
 					list, losses = append(list, doomed{v, x}), append(losses, loss)
@@ -186,7 +187,7 @@ because its cache no longer matches the volume.`,
 			if f.dryRun {
 				return env.out.dryRun(cmd, planned)
 			}
-			if err := cli.Confirm(cmd, f.yes, "Volume %s (%s) will be as it was at %s UTC.",
+			if err := cli.Confirm(cmd, f.yes, "Volume %s (%s) will be as it was at %s.",
 				v.Address, v.Name, takenText(s)); err != nil {
 				return err
 			}

@@ -84,7 +84,7 @@ func printSnapshots(w io.Writer, slots *report.Slots, rows []listedSnapshot, wit
 		}
 		return humanize.IBytes(*bytes)
 	}
-	columns := []any{"VOLUME", "NAME", "TAKEN (UTC)", "KIND", "SIZE", "WRITTEN", "FREES", "PINNED BY"}
+	columns := []any{"VOLUME", "NAME", "TAKEN", "KIND", "SIZE", "WRITTEN", "FREES", "PINNED BY"}
 	tw := cli.PlainTable(w, columns[first:]...)
 	for _, s := range rows {
 		kind := "manual"

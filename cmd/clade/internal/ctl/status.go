@@ -17,6 +17,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/poll"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -209,7 +210,7 @@ func printStatus(w io.Writer, s *report.LocalStatus, events bool) {
 	}
 	fmt.Fprintln(w)
 	for _, e := range s.Events[max(0, len(s.Events)-20):] {
-		fmt.Fprintf(w, "%s  %s: %s\n", time.UnixMilli(e.TimeMs).Format(eventTime), e.Kind, e.Text)
+		fmt.Fprintf(w, "%s  %s: %s\n", timetext.Exact(time.UnixMilli(e.TimeMs)), e.Kind, e.Text)
 	}
 }
 

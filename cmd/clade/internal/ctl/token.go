@@ -13,6 +13,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/local/config"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -57,7 +58,7 @@ func tokenCreateCommand(env *commandEnv) *cobra.Command {
 				if err := d.UnmarshalText([]byte(expires)); err != nil || d <= 0 {
 					return cli.WrongUsage(cmd, "--expires %q: write a time, as in 12h or 90d", expires)
 				}
-				if note := config.MonthNote(expires); note != "" {
+				if note := timetext.MonthNote(expires); note != "" {
 					warn(cmd, "--expires "+note)
 				}
 				spec.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
@@ -102,9 +103,9 @@ func expiryText(t *api.Token, now time.Time) string {
 	case t.ExpiresMs == 0:
 		return "until it is revoked"
 	case !now.Before(end):
-		return "expired " + end.Format(time.DateOnly)
+		return "expired " + timetext.Local(t.ExpiresMs)
 	default:
-		return "until " + end.Format("2006-01-02 15:04")
+		return "until " + timetext.Local(t.ExpiresMs)
 	}
 }
 
@@ -131,7 +132,7 @@ func tokenListCommand(env *commandEnv) *cobra.Command {
 					if x.Scope != nil {
 						role += " (" + scopeText(x.Scope) + ")"
 					}
-					tw.AppendRow(table.Row{x.Name, role, time.UnixMilli(x.CreatedMs).Format(time.DateOnly),
+					tw.AppendRow(table.Row{x.Name, role, timetext.Local(x.CreatedMs),
 						expiryText(x, time.Now())})
 				}
 				tw.Render()

@@ -15,6 +15,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -158,7 +159,7 @@ func (s topSample) print(w io.Writer, screen int) {
 	for i := range s.Volumes {
 		iops, bytes = iops+topOrders["iops"](&s.Volumes[i]), bytes+topOrders["throughput"](&s.Volumes[i])
 	}
-	fmt.Fprintf(w, "%s  %s, %.0f IOPS, %s\n", time.UnixMilli(s.TimeMs).Format(time.TimeOnly),
+	fmt.Fprintf(w, "%s  %s, %.0f IOPS, %s\n", timetext.Local(s.TimeMs),
 		cli.Plural(len(s.Volumes), "volume"), iops, rateText(bytes))
 	otherLines := 5 // totals, table head, "more", the note on limits, and the cursor
 	for _, b := range s.Bottlenecks {

@@ -92,6 +92,7 @@ var finishBrings = map[int][]string{
 	},
 	16: {
 		"alerts by webhook and mail for the whole cluster: clade alert set",
+		"schedules can have a time zone: --timezone",
 		"fence_clade refuses a host that was never attached",
 		"protection of volumes against deletion: clade volume protect",
 		"the cluster restarts without an operator if system disks lose their last seconds in a power cut",

@@ -97,6 +97,9 @@ immediately, without copying, see clade volume clone.`,
 			if err != nil {
 				return err
 			}
+			if err := (&confirmation{dryRun: dryRun}).guardUnit(cmd, f.size); err != nil {
+				return err
+			}
 			spec.DryRun = dryRun
 			v, err := requestVolume(cmd.Context(), env, spec)
 			if err != nil {

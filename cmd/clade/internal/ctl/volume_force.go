@@ -17,6 +17,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -292,11 +293,7 @@ func sinceText(ms int64) string {
 	if ms == 0 {
 		return ""
 	}
-	at := time.UnixMilli(ms)
-	if time.Since(at) > 20*time.Hour {
-		return " since " + at.Format("2 Jan 15:04")
-	}
-	return " since " + at.Format("15:04")
+	return " since " + timetext.Local(ms)
 }
 
 func (p *forcePlan) write(w io.Writer, oldData bool) {

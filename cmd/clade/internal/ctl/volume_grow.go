@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
@@ -20,13 +21,17 @@ func volumeGrowCommand(env *commandEnv) *cobra.Command {
 	var size string
 	var disks []uint
 	var noWait bool
+	var confirm confirmation
 	cmd := &cobra.Command{
 		Use: "grow VOLUME --size SIZE", Short: "Grow a volume online", Args: cli.ExactArgs(1),
 		Long: `Grow a volume while it is in use.
 
 The added space is allocated on the disks with the most free space. Hosts see one slow
 request, and can then use it: on Linux, run aoe-revalidate e7.1, then grow the file
-system. To cancel a growth in progress, give the volume's current size.`,
+system. To cancel a growth in progress, give the volume's current size.
+
+A volume cannot shrink. If a thin volume would exceed the cluster's capacity, the command
+asks at a terminal, and otherwise warns.`,
 		Example: "  clade volume grow e7.1 --size 20GiB\n  clade volume grow e7.1 --size +10GiB --disks 4,5,6",
 		RunE: about(env, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
 			v *report.VolumeStatus) error {
@@ -42,49 +47,23 @@ system. To cancel a growth in progress, give the volume's current size.`,
 			if err != nil {
 				return err
 			}
-			former := v.SizeBytes
-			g := grower{node: env.node, cmd: cmd, disks: on, wait: !noWait}
-			if strings.HasPrefix(size, "+") {
-				bytes, err = g.growBy(v, bytes)
-			} else {
-				change := api.VolumeUpdate{SizeBytes: bytes, Disks: on, NoWait: true}
-				err = env.node.volumes().update(cmd.Context(), v, change)
-			}
-			if err == nil && !noWait {
-				err = g.await(v, bytes)
-			}
-			if err == nil {
-				v, err = env.node.volumes().changed(cmd.Context(), v)
-			}
-			if err != nil {
+			if err := confirm.guardUnit(cmd, strings.TrimPrefix(size, "+")); err != nil {
 				return err
 			}
-			warnInOneRack(cmd, s, v)
-			warnIfOutside(cmd, v)
-			return env.out.print(cmd, v, func(w io.Writer) {
-				switch {
-				case bytes == former:
-					fmt.Fprintf(w, "volume %s stays at %s\n", named(v), humanize.IBytes(bytes))
-				case noWait:
-					fmt.Fprintf(w, "volume %s is growing to %s: %s\n", named(v), humanize.IBytes(bytes),
-						refusal.Command("volume", "show", v.Address))
-				case !s.HasSAN(), len(v.NVMe) > 0 && len(v.NVMe) == len(v.Attached):
-					fmt.Fprintf(w, "volume %s now has %s. NVMe/TCP hosts see the new size automatically.\n",
-						named(v), humanize.IBytes(v.SizeBytes))
-				default:
-					fmt.Fprintf(w, "volume %s now has %s. To see the new size on a Linux host: %s\n", named(v),
-						humanize.IBytes(v.SizeBytes), refusal.Shell("aoe-revalidate", v.Address))
-					fmt.Fprintln(w,
-						"NBD clients have to reconnect; devices of 'clade host connect' grow automatically.")
-				}
-			})
+			relative, total := strings.HasPrefix(size, "+"), bytes
+			if relative {
+				total += max(v.SizeBytes, v.GrowsToBytes)
+			}
+			g := grower{node: env.node, cmd: cmd, disks: on, wait: !noWait}
+			return confirm.guarded(cmd, env, func() (*api.Result, error) { return g.preview(v, total, relative) },
+				func() error { return g.grow(env, s, v, bytes, relative) })
 		}),
 	}
 	cmd.Flags().StringVar(&size, "size", "", "the new size, as in 20GiB; with a + in front, the size to add"+cli.SizeUnits)
 	cmd.Flags().UintSliceVar(&disks, "disks", nil, "put the new part only on these disks")
 	cli.WaitFlags(cmd, &noWait, "the volume has its new size")
 	_ = cmd.MarkFlagRequired("size") // fails only for a flag that does not exist
-	return cmd
+	return confirm.add(cmd)
 }
 
 // grower enlarges a volume for one call of volume grow.
@@ -93,6 +72,57 @@ type grower struct {
 	cmd   *cobra.Command
 	disks []uint32 // for the new extents; empty: the cluster chooses
 	wait  bool     // for a growth that another command has started
+}
+
+// preview is the dry run of grow. A relative growth that waits for another cannot be checked yet.
+func (g grower) preview(v *report.VolumeStatus, total uint64, relative bool) (*api.Result, error) {
+	if relative && v.Growing != "" && g.wait {
+		return cli.Effects(fmt.Sprintf("Volume %s grows to %s, after the growth that is in progress. "+
+			"The space for that was not checked.", named(v), humanize.IBytes(total))), nil
+	}
+	return ask(g.node, func(c *client.Client) (*api.Result, error) {
+		return c.PreviewGrowth(g.cmd.Context(), byID(v), api.GrowthSpec{SizeBytes: total, Disks: g.disks})
+	})
+}
+
+// grow enlarges a volume to bytes, or by bytes, and prints the result.
+func (g grower) grow(env *commandEnv, s *report.LocalStatus, v *report.VolumeStatus, bytes uint64,
+	relative bool) (err error) {
+	cmd, former := g.cmd, v.SizeBytes
+	if relative {
+		bytes, err = g.growBy(v, bytes)
+	} else {
+		change := api.VolumeUpdate{SizeBytes: bytes, Disks: g.disks, NoWait: true}
+		err = env.node.volumes().update(cmd.Context(), v, change)
+	}
+	if err == nil && g.wait {
+		err = g.await(v, bytes)
+	}
+	if err == nil {
+		v, err = env.node.volumes().changed(cmd.Context(), v)
+	}
+	if err != nil {
+		return err
+	}
+	warnInOneRack(cmd, s, v)
+	warnIfOutside(cmd, v)
+	return env.out.print(cmd, v, func(w io.Writer) {
+		switch {
+		case bytes == former:
+			fmt.Fprintf(w, "volume %s stays at %s\n", named(v), humanize.IBytes(bytes))
+		case !g.wait:
+			fmt.Fprintf(w, "volume %s is growing to %s: %s\n", named(v), humanize.IBytes(bytes),
+				refusal.Command("volume", "show", v.Address))
+		case !s.HasSAN(), len(v.NVMe) > 0 && len(v.NVMe) == len(v.Attached):
+			fmt.Fprintf(w, "volume %s now has %s. NVMe/TCP hosts see the new size automatically.\n",
+				named(v), humanize.IBytes(v.SizeBytes))
+		default:
+			fmt.Fprintf(w, "volume %s now has %s. To see the new size on a Linux host: %s\n", named(v),
+				humanize.IBytes(v.SizeBytes), refusal.Shell("aoe-revalidate", v.Address))
+			fmt.Fprintln(w,
+				"NBD clients have to reconnect; devices of 'clade host connect' grow automatically.")
+		}
+	})
 }
 
 // growBy starts to enlarge a volume by more bytes, and returns its new size. If another command

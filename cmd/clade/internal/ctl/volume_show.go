@@ -8,6 +8,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -112,7 +113,7 @@ func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
 		if r.Shrinking != nil {
 			line("", "it %s", r.Shrinking.Text())
 		}
-		line("snapshots", "%d; the volume %s", r.Snapshots, scheduleText(r.Schedule))
+		line("snapshots", "%d; the volume %s", r.Snapshots, service.ScheduleText(r.Schedule))
 		printFragmentation(line, v)
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"clade/aoe/initiator"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -254,6 +255,6 @@ func (o *Options) printProbed(cmd *cobra.Command, probers []*prober) error {
 		warm = "  (not warm yet)"
 	}
 	_, err := fmt.Fprintf(w, "%s  longest wait %7.1f ms%s, %d writes%s\n",
-		time.UnixMilli(l.UnixMs).Format("15:04:05.000"), l.LongestMs, linuxText, l.Writes, warm)
+		timetext.Exact(time.UnixMilli(l.UnixMs)), l.LongestMs, linuxText, l.Writes, warm)
 	return err
 }

@@ -1,0 +1,58 @@
+package service
+
+import (
+	"strings"
+	"testing"
+	"time"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid/blockmap"
+)
+
+func TestAScheduleChangeNamesOnlyWhatItDeletes(t *testing.T) {
+	midnight := time.Now().Add(48 * time.Hour).Truncate(24 * time.Hour)
+	var hourly []blockmap.Snapshot
+	for i, name := range []string{"a", "b", "c", "d"} {
+		hourly = append(hourly, blockmap.Snapshot{Name: name, TimeMs: midnight.UnixMilli() + int64(i)*3600_000})
+	}
+	for _, c := range []struct {
+		old, want wire.Schedule
+		lost      string
+	}{
+		{wire.Schedule{Hourly: 24}, wire.Schedule{Hourly: 2}, "3 of its 4 scheduled snapshots: a, b, c."},
+		{wire.Schedule{Hourly: 24}, wire.Schedule{Hourly: 4}, ": a."},
+		{wire.Schedule{Hourly: 24}, wire.Schedule{Hourly: 5}, ""},
+		{wire.Schedule{Hourly: 24}, wire.Schedule{Daily: 7}, ": b, c, d."},
+		{wire.Schedule{Hourly: 24}, wire.Schedule{}, ""},
+		{wire.Schedule{}, wire.Schedule{Hourly: 3}, ": a, b."},
+		{wire.Schedule{Hourly: 4}, wire.Schedule{Hourly: 4, Wait: true}, ""}, // a would go anyway
+	} {
+		got := describeScheduleChange("Volume v", c.old, c.want, hourly).Loss
+		if !strings.HasSuffix(got, c.lost) || (got == "") != (c.lost == "") {
+			t.Errorf("from %+v to %+v: %q", c.old, c.want, got)
+		}
+	}
+}
+
+func TestWhichChangesMayExpireBackups(t *testing.T) {
+	old := &membership.Series{Keep: membership.BackupKeep{Daily: 30, Monthly: 12}, Backups: 6}
+	for keep, want := range map[membership.BackupKeep]bool{
+		{Daily: 1, Monthly: 12}: true, {Daily: 6, Monthly: 12}: true, {Daily: 7}: false, {Monthly: 12}: true,
+		{Daily: 40, Monthly: 12}: false, {}: false,
+	} {
+		if mayExpireBackups(old, &membership.Series{Keep: keep}) != want {
+			t.Errorf("%+v: want %v", keep, want)
+		}
+	}
+}
+
+func TestOnlyRaisingALongLockIsALoss(t *testing.T) {
+	for days, want := range map[[2]uint16]bool{
+		{0, longLockDays}: false, {0, longLockDays + 1}: true, {365, 3650}: true, {365, 365}: false, {365, 100}: false,
+	} {
+		if got := LockLoss("off", days[0], days[1]); (got != "") != want {
+			t.Errorf("%v: %q", days, got)
+		}
+	}
+}

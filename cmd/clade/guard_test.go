@@ -1,0 +1,101 @@
+//go:build linux
+
+package main
+
+import (
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"golang.org/x/sys/unix"
+)
+
+// answering runs a command whose standard input is a terminal, on which an answer has been typed.
+func (s sites) answering(answer, command string) (string, error) {
+	keyboard, err := os.OpenFile("/dev/ptmx", os.O_RDWR|unix.O_NOCTTY, 0)
+	s.check(err)
+	defer keyboard.Close()
+	s.check(unix.IoctlSetPointerInt(int(keyboard.Fd()), unix.TIOCSPTLCK, 0))
+	n, err := unix.IoctlGetInt(int(keyboard.Fd()), unix.TIOCGPTN)
+	s.check(err)
+	terminal, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	s.check(err)
+	defer terminal.Close()
+	fmt.Fprintln(keyboard, answer)
+	var out strings.Builder
+	root := newRootCommand()
+	root.SetArgs(append(strings.Fields(command), "--dir", s.work+"/n1"))
+	root.SetIn(terminal)
+	root.SetOut(&out)
+	root.SetErr(&out)
+	err = root.ExecuteContext(s.t.Context())
+	return out.String(), err
+}
+
+func TestChangesThatCannotBeUndoneAskAtATerminal(t *testing.T) {
+	_, s, _, _ := newBackupNode(t)
+	running("n1", "volume create os --size 4MiB --thin", "volume create data --size 4MiB --thin",
+		"group create vm data", "snapshot schedule os --daily 30", "group schedule vm --daily 30",
+		"backup schedule db --daily 30")(s)
+	s.await("n1", "snapshot list os", "auto-")
+	s.await("n1", "group snapshots vm", "auto-")
+	s.await("n1", "backup schedule", "1 kept")
+	for _, c := range []struct{ harmless, slip, loss, show, before string }{
+		{"snapshot schedule os --daily 14", "snapshot schedule os --daily 1", "deletes",
+			"snapshot schedule os", "14 daily"},
+		{"group schedule vm --daily 14", "group schedule vm --daily 1", "deletes", "group schedule vm", "14 daily"},
+		{"backup schedule db --daily 14", "backup schedule db --daily 1", "permanently", "backup schedule", "14 daily"},
+		{"volume grow os --size 8MiB", "volume grow os --size 1TiB", "capacity", "volume show os", "8.0 MiB"},
+		{"volume grow data --size 8MiB", "volume grow data --size +100", "no unit", "volume show data", "8.0 MiB"},
+	} {
+		if out, err := s.answering("n", c.harmless); err != nil {
+			t.Fatalf("%s: %v\n%s", c.harmless, err, out)
+		}
+		if out, err := s.answering("n", c.slip); err == nil || !strings.Contains(out, c.loss) {
+			t.Errorf("%s: %v\n%s", c.slip, err, out)
+		}
+		s.expect("n1", c.slip+" --dry-run", c.loss, "nothing was changed")
+		s.expect("n1", c.show, c.before)
+		s.expect("n1", c.slip, "warning: ", c.loss) // a script continues
+	}
+	s.expect("n1", "snapshot schedule os", "keeps 1 daily")
+	if out, err := s.answering("y", "volume grow os --size 2TiB"); err != nil || !strings.Contains(out, "now has") {
+		t.Errorf("%v\n%s", err, out)
+	}
+	if out, err := s.answering("n", "backup repository set nas --lock 3650d"); err == nil ||
+		!strings.Contains(out, "[y/N]") {
+		t.Errorf("%v\n%s", err, out)
+	}
+}
+
+func TestSchedulesKeepTheirTimeZone(t *testing.T) {
+	_, s, _, _ := newBackupNode(t)
+	running("n1", "group create vm db")(s)
+	for _, command := range []string{"snapshot schedule db", "group schedule vm", "backup schedule db"} {
+		s.expect("n1", command+" --daily 7 --timezone Mars/Olympus", "unknown time zone", "[exit")
+		s.expect("n1", command+" --daily 7 --timezone Asia/Tokyo", "Asia/Tokyo")
+		s.expect("n1", command+" --weekly 4")
+		s.expect("n1", command+" --json", `"timezone": "Asia/Tokyo"`)
+		s.expect("n1", command+" --timezone UTC")
+		if out := s.expect("n1", command+" --json"); strings.Contains(out, "timezone") {
+			t.Errorf("%s keeps its zone", command)
+		}
+	}
+}
+
+func TestPrintedTimesCanBePasted(t *testing.T) {
+	_, s, _, _ := newBackupNode(t)
+	running("n1", "backup create db", "snapshot create db a")(s)
+	printed := regexp.MustCompile(`\d{4}-\S+T\S+`)
+	for _, command := range []string{"snapshot list db", "events --limit 1"} {
+		out, err := s.answering("", command) // expect would mask the times
+		s.check(err)
+		all := printed.FindAllString(out, -1)
+		at := all[len(all)-1]
+		s.expect("n1", "events --since "+at)
+		s.expect("n1", "backup restore db@"+at+" copy --dry-run")
+	}
+	s.expect("n1", "backup restore db@2w copy", "no backup", "[exit")
+}
