@@ -70,6 +70,7 @@ func TestAlertRulesKeepClustersApart(t *testing.T) {
 func TestUnit(t *testing.T) {
 	checkUnit(t, "clade.service")
 	checkUnit(t, "clade-backup-agent.service")
+	checkUnit(t, "clade-site-on.service")
 }
 
 func checkUnit(t *testing.T, name string) {

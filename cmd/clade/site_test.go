@@ -30,6 +30,27 @@ func TestASiteInUseStaysOn(t *testing.T) {
 	}
 }
 
+// TestAnUnattendedSiteOnNeedsOnlyAMajority: n3 stays dark.
+func TestAnUnattendedSiteOnNeedsOnlyAMajority(t *testing.T) {
+	for leader, want := range map[int]int{0: refusal.Unreachable, 1: 0} {
+		var on atomic.Bool
+		node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
+			if req.Method == http.MethodPost {
+				on.Store(true)
+			}
+			problem := map[bool]string{false: report.SiteOffKey, true: "node-3"}[on.Load()]
+			fmt.Fprintf(w, `{"self": 1, "leader": %d, "problems": [{"key": %q}], "volumes": [{"id": 1}],
+				"nodes": [{"id": 1, "name": "n1", "state": "up"}, {"id": 3, "name": "n3", "state": "down"}]}`,
+				leader, problem)
+		}))
+		t.Cleanup(node.Close)
+		out, code := execute("site", "on", "--unattended", "--timeout", "2s", "--api", node.URL)
+		if code != want || on.Load() != (want == 0) || strings.Contains(out, "without node n3") != on.Load() {
+			t.Errorf("with leader %d: exit code %d, switched on: %t\n%s", leader, code, on.Load(), out)
+		}
+	}
+}
+
 // TestSiteOnAdvisesOnItsLastObservation: the node reports that n2 is down. If later requests
 // fail, starting n2 no longer helps. A request that the command's timeout interrupts says nothing.
 func TestSiteOnAdvisesOnItsLastObservation(t *testing.T) {

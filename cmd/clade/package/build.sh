@@ -42,7 +42,7 @@ for arch; do
 	debian=$stage/debian other=$stage/other # what only Debian has, and what it has in another place
 	mkdir -p "$usr/bin" "$usr/lib/systemd/system" "$doc/examples" "$usr/share/man/man1" "$debian/share/lintian/overrides" "$debian/share/doc/clade"
 	build "$arch" "$usr/bin/clade"
-	cp "$here"/clade{,@,-backup-agent}.service "$here"/clade-{backup@,smart}.{service,timer} "$usr/lib/systemd/system/"
+	cp "$here"/clade{,@,-backup-agent,-site-on}.service "$here"/clade-{backup@,smart}.{service,timer} "$usr/lib/systemd/system/"
 	cp "$here/needrestart.conf" "$stage/"
 	cp "$here/lintian-overrides" "$debian/share/lintian/overrides/clade"
 	cp "$work"/generated/man/*.1 "$usr/share/man/man1/"

@@ -225,22 +225,37 @@ func (sw siteSwitch) stop(cmd *cobra.Command, limit time.Duration) error {
 	return err
 }
 
+type siteOnOptions struct {
+	without    []string
+	wait       time.Duration
+	unattended bool
+}
+
+// unattendedWait allows for servers that boot at different speeds.
+const unattendedWait = 3 * time.Minute
+
 func siteOnCommand(env *commandEnv) *cobra.Command {
-	var without []string
-	var wait time.Duration
+	var opt siteOnOptions
 	cmd := &cobra.Command{
 		Use:   "on",
 		Short: "Wait until all nodes are back, then let hosts use the volumes again",
 		Long: `Wait until all nodes are back, then let hosts use the volumes again.
 
 It waits for every node and its disks, so that no disk has to be resynced. You can
-run it at boot, on all nodes: if the site is on already, it does nothing.`,
-		Example: "  clade site on\n  clade site on --without n3",
+run it at boot, on all nodes: if the site is on already, it does nothing.
+
+With --unattended, it continues after --timeout (then 3 minutes by default) without the
+nodes and disks that are still missing, if a majority of the nodes runs. The package's
+clade-site-on.service runs that at boot, and repeats it until it succeeds.`,
+		Example: "  clade site on\n  clade site on --without n3\n  clade site on --unattended",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			defer env.node.notices.onInterrupt("Some volumes may still be switched off. Repeat: clade site on")()
 			site := siteSwitch{env.node}
-			s, err := site.awaitHardware(cmd, without, wait)
+			if opt.unattended && !cmd.Flags().Changed("timeout") {
+				opt.wait = unattendedWait
+			}
+			s, err := site.awaitHardware(cmd, opt)
 			if err != nil {
 				return err
 			}
@@ -255,26 +270,32 @@ run it at boot, on all nodes: if the site is on already, it does nothing.`,
 			if refused != nil {
 				return refused
 			}
-			if err != nil {
+			isOn := s != nil && len(unswitched(s, false)) == 0
+			if err != nil && opt.unattended && isOn && cmd.Context().Err() == nil {
+				// A failure would be repeated indefinitely, and might undo a later site off.
+				warn(cmd, "some volumes are not served; see: clade status")
+			} else if err != nil {
 				return refusal.Fail(refusal.Failed, "See: clade status", "the site is on, but not all volumes are served yet: %w", err)
 			}
 			return env.out.print(cmd, map[string]any{"site": "on"}, func(w io.Writer) {
-				fmt.Fprintf(w, "the site is on; volumes served: %d\n", len(s.Volumes))
+				served := volumesWhere(s, func(v *report.VolumeStatus) bool { return v.Health != "down" })
+				fmt.Fprintf(w, "the site is on; volumes served: %d\n", len(served))
 			})
 		},
 	}
-	cmd.Flags().StringSliceVar(&without, "without", nil, "do not wait for this node (repeat for several)")
-	cli.TimeoutFlag(cmd, &wait, 10*time.Minute, "how long to wait for nodes and disks")
+	cmd.Flags().StringSliceVar(&opt.without, "without", nil, "do not wait for this node (repeat for several)")
+	cmd.Flags().BoolVar(&opt.unattended, "unattended", false, "after the timeout, continue without what is missing")
+	cli.TimeoutFlag(cmd, &opt.wait, 10*time.Minute, "how long to wait for nodes and disks")
 	return cmd
 }
 
 // awaitHardware waits for all nodes and disks of a site that is off, and prints what is missing
 // when that changes. A node that does not answer may be booting.
-func (sw siteSwitch) awaitHardware(cmd *cobra.Command, without []string, wait time.Duration) (
-	s *report.LocalStatus, err error) {
-	ctx, cancel := context.WithTimeout(cmd.Context(), wait)
+func (sw siteSwitch) awaitHardware(cmd *cobra.Command, opt siteOnOptions) (s *report.LocalStatus, err error) {
+	ctx, cancel := context.WithTimeout(cmd.Context(), opt.wait)
 	defer cancel()
 	var said, next string
+	var quorate *report.LocalStatus // the last observation, if a majority ran
 	if poll.Until(ctx, poll.Forever, func() bool {
 		lacking, nodes := "this node to answer", []string(nil)
 		if s, err = sw.node.Status(ctx); err == nil && !siteIsOff(s) && s.Leader != 0 {
@@ -284,19 +305,20 @@ func (sw siteSwitch) awaitHardware(cmd *cobra.Command, without []string, wait ti
 			if !siteIsOff(s) && s.Leader != 0 {
 				return true
 			}
-			if nodes, lacking, err = siteLacks(s, without); lacking == "" {
+			if nodes, lacking, err = siteLacks(s, opt.without); lacking == "" {
 				return true
 			}
 		}
 		if ctx.Err() != nil && said != "" { // the timeout interrupted the request, so it says nothing about the node
 			return false
 		}
-		switch {
+		switch quorate = nil; {
 		case err != nil:
 			next = "Is the node running? systemctl status clade"
 		case s.Leader == 0:
 			next = "Power them on: a majority of the nodes must run."
 		default:
+			quorate = s
 			next = "Power them on. To continue without them: " +
 				refusal.Command("site", "on", "--without", strings.Join(nodes, ","))
 		}
@@ -308,8 +330,12 @@ func (sw siteSwitch) awaitHardware(cmd *cobra.Command, without []string, wait ti
 	}) {
 		return s, err
 	}
+	if opt.unattended && quorate != nil && cmd.Context().Err() == nil {
+		warn(cmd, "continuing without "+said)
+		return quorate, nil
+	}
 	return nil, cmp.Or(cmd.Context().Err(),
-		refusal.Fail(refusal.Unreachable, next, "the site stays off: after %s it still waits for %s", wait, said))
+		refusal.Fail(refusal.Unreachable, next, "the site stays off: after %s it still waits for %s", opt.wait, said))
 }
 
 // siteLacks says which nodes and disks of the site are not there yet.
