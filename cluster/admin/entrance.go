@@ -7,6 +7,7 @@ import (
 	"net"
 	"net/http"
 	"os"
+	"syscall"
 	"time"
 
 	"clade/cluster/admin/rest"
@@ -34,37 +35,46 @@ const (
 
 // entrance is one address of the admin API.
 type entrance struct {
-	setting  string
-	listener net.Listener
-	http     *http.Server
-	local    bool // the unix socket: the kernel has authenticated the client
+	setting string
+	local   bool // the unix socket: the kernel has authenticated the client
 }
 
 // listenSocket opens the unix socket. The caller holds the lock of the node's state file, so an existing socket was left by a dead process. Any other
 // file at that path was not made by a node, and stays.
 func listenSocket(path string) (net.Listener, error) {
-	if at, err := os.Stat(path); err == nil && at.Mode()&fs.ModeSocket == 0 {
-		what := "a file"
-		if at.IsDir() {
-			what = "a directory"
-		}
-		return nil, &refusal.Error{What: fmt.Sprintf("admin.socket names %s, which is %s and not a socket; "+
-			"it was left unchanged", path, what),
-			Next: "set admin.socket in config.toml to an unused path, " +
-				"or remove the key to use admin.sock in the data directory"}
+	if err := checkSocket(path); err != nil {
+		return nil, err
 	}
 	if err := os.Remove(path); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("admin socket: %w", err)
 	}
 	l, err := net.Listen("unix", path)
 	if err != nil {
-		return nil, fmt.Errorf("admin socket (set admin.socket in config.toml to a shorter path if it is too long): %w", err)
+		return nil, fmt.Errorf("admin socket: %w", err)
 	}
 	if err := os.Chmod(path, 0o600); err != nil {
 		_ = l.Close() // it was never used
 		return nil, fmt.Errorf("admin socket: %w", err)
 	}
 	return l, nil
+}
+
+func checkSocket(path string) error {
+	if at, err := os.Stat(path); err == nil && at.Mode()&fs.ModeSocket == 0 {
+		what := "a file"
+		if at.IsDir() {
+			what = "a directory"
+		}
+		return &refusal.Error{What: fmt.Sprintf("admin.socket names %s, which is %s and not a socket; "+
+			"it was left unchanged", path, what),
+			Next: "set admin.socket in config.toml to an unused path, " +
+				"or remove the key to use admin.sock in the data directory"}
+	}
+	if longest := len(syscall.RawSockaddrUnix{}.Path) - 1; len(path) > longest {
+		return refusal.New("set admin.socket in config.toml to a shorter path",
+			"the path of the admin socket has more than %d bytes: %s", longest, path)
+	}
+	return nil
 }
 
 // timed limits how long a client may take to send a request's body, as an endless one would hold its connection for ever. The limit for reading the

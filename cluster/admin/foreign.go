@@ -102,5 +102,5 @@ func (s *Server) names() []string {
 			out = append(out, host)
 		}
 	}
-	return append(out, s.cert.hosts()...)
+	return append(out, s.cert.Load().hosts()...)
 }

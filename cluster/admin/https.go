@@ -17,8 +17,8 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
-	"time"
 
+	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh/tlsauth"
 	"clade/cluster/refusal"
@@ -35,14 +35,27 @@ type certificate struct {
 	cert, key string
 
 	mu   sync.Mutex
-	read time.Time // modification time of the file from which current was read
+	read [2]int64 // modification times of the files from which now was read
 	now  *tls.Certificate
+
+	unusable error // why the files are newer than now
+}
+
+// configuredCertificate takes a relative path from the data directory, if the file is there.
+func configuredCertificate(dir string, c *config.Admin) *certificate {
+	locate := func(path string) string {
+		if _, err := os.Stat(filepath.Join(dir, path)); err == nil && path != "" && !filepath.IsAbs(path) {
+			return filepath.Join(dir, path)
+		}
+		return path
+	}
+	return &certificate{cert: locate(c.Cert), key: locate(c.Key)}
 }
 
 // newCertificate finds the node's certificate, or makes one.
 func (s *Server) newCertificate() (*certificate, error) {
-	c := &certificate{cert: s.opt.Config.Admin.Cert, key: s.opt.Config.Admin.Key}
-	next := "see admin.cert and admin.key in config.toml"
+	c := configuredCertificate(s.opt.Dir, &s.opt.Config.Admin)
+	next := renewAdvice
 	own := c.cert == ""
 	if own {
 		c.cert, c.key = filepath.Join(s.opt.Dir, certFile), filepath.Join(s.opt.Dir, keyFile)
@@ -68,20 +81,29 @@ func (s *Server) newCertificate() (*certificate, error) {
 func (c *certificate) get(*tls.ClientHelloInfo) (*tls.Certificate, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	at, err := os.Stat(c.cert)
-	if err == nil && c.now != nil && at.ModTime().Equal(c.read) {
-		return c.now, nil
-	}
-	if err == nil {
+	changed, err := c.lastChange()
+	if err == nil && (c.now == nil || changed != c.read) {
 		var pair tls.Certificate
 		if pair, err = loadKeyPair(c.cert, c.key); err == nil {
-			c.now, c.read = &pair, at.ModTime()
+			c.now, c.read = &pair, changed
 		}
 	}
+	c.unusable = err
 	if c.now != nil {
 		return c.now, nil
 	}
 	return nil, fmt.Errorf("the certificate for admin.https cannot be used: %w", err)
+}
+
+func (c *certificate) lastChange() (times [2]int64, _ error) {
+	for i, path := range []string{c.cert, c.key} {
+		info, err := os.Stat(path)
+		if err != nil {
+			return times, err
+		}
+		times[i] = info.ModTime().UnixNano()
+	}
+	return times, nil
 }
 
 // hosts returns the host names for which the certificate is made. Names such as *.example.org are among them.

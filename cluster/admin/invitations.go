@@ -12,6 +12,7 @@ import (
 	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/core/wire"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/cluster/setup"
@@ -31,7 +32,9 @@ func (x invitations) InviteNode(ctx context.Context) (*api.Invitation, error) {
 		return nil, refusal.WithCode(refusal.NeedsUpgrade, refusal.New("run: clade upgrade finish",
 			"any machine can join until the upgrade of this cluster is finished"))
 	}
-	secret, c, err := setup.NewInvite(self.Addr, self.Public)
+	nodes := slices.DeleteFunc(slices.Clone(state.Nodes), func(n membership.Node) bool { return n.Witness })
+	addresses := config.LoadWitnessDoor(x.s.opt.Dir).TokenAddresses(self.Addr, len(nodes))
+	secret, c, err := setup.NewInvite(addresses, self.Public)
 	if err != nil {
 		return nil, err
 	}

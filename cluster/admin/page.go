@@ -8,9 +8,6 @@ import (
 	"net"
 	"net/http"
 	"syscall"
-
-	"clade/cluster/local/config"
-	"clade/cluster/resolve"
 )
 
 // page holds what a browser loads. It asks for nothing from elsewhere. uplot/ is the chart library uPlot as its authors publish it, with its licence.
@@ -58,11 +55,10 @@ func (s *Server) listenPage() (net.Listener, error) {
 	case at == pageNone:
 		return nil, nil
 	case at != "":
-		l, err := resolve.Listen(at, resolve.ForAdmin)
-		if err != nil {
-			return nil, config.ListenError(settingPage, at, err)
+		if err := checkPage(&s.opt.Config.Admin); err != nil {
+			return nil, err
 		}
-		return l, nil
+		return listenAt(settingPage, at)
 	}
 	l, err := FreePage()
 	if err != nil {

@@ -10,7 +10,9 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/netutil"
@@ -38,8 +40,7 @@ type Server struct {
 	opt       Options
 	node      *daemon.Runtime
 	log       *slog.Logger
-	entrances []*entrance
-	cert      *certificate // of admin.https; nil: there is none
+	cert      atomic.Pointer[certificate] // of admin.https; nil: there is none
 	loads     loads
 	known     knownTokens
 	mounted   mounted
@@ -66,16 +67,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		s.agents = &backupAgents{backend: backend{s}, polls: map[string]agentPoll{}}
 		manager.Backups.Agents = s.agents
 		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
-		if err := s.open(); err != nil {
-			return nil, errors.Join(err, s.Close())
-		}
-		for _, e := range s.entrances {
-			s.wg.Go(func() {
-				if err := e.http.Serve(e.listener); err != nil && !errors.Is(err, http.ErrServerClosed) {
-					s.log.Error("an address of the admin API is closed", "setting", e.setting, "err", err)
-				}
-			})
-		}
+		s.open(ctx)
 		s.wg.Go(func() { s.watchLoad(ctx) })
 		s.wg.Go(func() { s.agents.watch(ctx) })
 		s.wg.Go(func() { s.mounted.watch(ctx) })
@@ -83,48 +75,77 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 	})
 }
 
-// open opens all addresses: those that somebody has chosen before the page's, which takes any that is free.
-func (s *Server) open() error {
-	if err := check(&s.opt.Config.Admin); err != nil {
-		return err
-	}
-	l, err := listenSocket(config.SocketPath(s.opt.Dir, s.opt.Config))
-	if err != nil {
-		return err
-	}
-	s.add(&entrance{setting: settingSocket, listener: l, local: true})
-	c := &s.opt.Config.Admin
-	for _, x := range []struct{ setting, at string }{{settingTCP, c.TCP}, {settingMetrics, c.Metrics}, {settingHTTPS, c.HTTPS}} {
-		if x.at == "" {
-			continue
-		}
-		l, err := resolve.Listen(x.at, resolve.ForAdmin)
-		if err != nil {
-			return config.ListenError(x.setting, x.at, err)
-		}
-		l = netutil.LimitListener(l, openMax)
-		if x.setting == settingHTTPS {
-			if s.cert, err = s.newCertificate(); err != nil {
-				return errors.Join(err, l.Close())
+// open has the node's keeper open all addresses: those that somebody has chosen before the web
+// UI's, which takes any that is free.
+func (s *Server) open(ctx context.Context) {
+	keep := func(setting string, listen func() (net.Listener, error)) {
+		s.node.Keep(ctx, &s.wg, closed(setting), daemon.Once(func() error {
+			l, err := listen()
+			if err == nil && l != nil {
+				s.serve(ctx, &entrance{setting: setting, local: setting == settingSocket}, l)
 			}
-			l = tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.cert.get, NextProtos: []string{"http/1.1"}})
+			return err
+		}))
+	}
+	c := &s.opt.Config.Admin
+	socket := config.SocketPath(s.opt.Dir, s.opt.Config)
+	keep(settingSocket, func() (net.Listener, error) { return listenSocket(socket) })
+	if c.TCP != "" {
+		keep(settingTCP, func() (net.Listener, error) { return listenAt(settingTCP, c.TCP) })
+	}
+	if c.Metrics != "" {
+		keep(settingMetrics, func() (net.Listener, error) { return listenAt(settingMetrics, c.Metrics) })
+	}
+	if c.HTTPS != "" {
+		keep(settingHTTPS, s.listenHTTPS)
+		o := daemon.Optional{Key: "certificate", What: "the certificate of admin.https needs replacing", Note: true}
+		s.node.Keep(ctx, &s.wg, o, func() error { return s.cert.Load().fault(time.Now()) })
+	}
+	keep(settingPage, func() (net.Listener, error) {
+		l, err := s.listenPage()
+		if l != nil {
+			s.node.SetPage("http://" + l.Addr().String())
 		}
-		s.add(&entrance{setting: x.setting, listener: l})
+		return l, err
+	})
+}
+
+func listenAt(setting, address string) (net.Listener, error) {
+	l, err := resolve.Listen(address, resolve.ForAdmin)
+	if err != nil {
+		return nil, config.ListenError(setting, address, err)
 	}
-	if l, err = s.listenPage(); l != nil {
-		s.node.SetPage("http://" + l.Addr().String())
-		s.add(&entrance{setting: settingPage, listener: netutil.LimitListener(l, openMax)})
+	return l, nil
+}
+
+// listenHTTPS never replaces a certificate that the operator has named, or may have meant to name.
+func (s *Server) listenHTTPS() (net.Listener, error) {
+	c := &s.opt.Config
+	err := cmp.Or(checkPair(&c.Admin), c.Withheld("admin.cert", c.Admin.Cert), c.Withheld("admin.key", c.Admin.Key))
+	if err != nil {
+		return nil, err
 	}
-	return err
+	cert, err := s.newCertificate()
+	if err != nil {
+		return nil, err
+	}
+	s.cert.Store(cert)
+	return listenAt(settingHTTPS, c.Admin.HTTPS)
 }
 
 // check refuses what would be less safe than somebody thinks.
-func check(c *config.Admin) error {
+func check(c *config.Admin) error { return cmp.Or(checkPage(c), checkPair(c)) }
+
+func checkPage(c *config.Admin) error {
 	if host, _, err := net.SplitHostPort(c.Page); err == nil && host != "localhost" && !net.ParseIP(host).IsLoopback() {
 		return &refusal.Error{What: fmt.Sprintf("admin.page is %s, which other machines can reach, "+
 			"and the web UI has no authentication there", c.Page),
 			Next: "give that address to admin.https in config.toml, which asks for a token"}
 	}
+	return nil
+}
+
+func checkPair(c *config.Admin) error {
 	if (c.Cert == "") != (c.Key == "") {
 		return &refusal.Error{What: "admin.cert and admin.key must be set together",
 			Next: "name both files in config.toml, or neither"}
@@ -132,20 +153,35 @@ func check(c *config.Admin) error {
 	return nil
 }
 
-// add prepares an entrance whose listener is open.
-func (s *Server) add(e *entrance) {
-	e.http = &http.Server{Handler: s.handler(e), ReadHeaderTimeout: requestMax, IdleTimeout: time.Minute, MaxHeaderBytes: 16 << 10, ConnContext: withConn,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
-	s.entrances = append(s.entrances, e)
+// serve answers requests at a listener until ctx ends.
+func (s *Server) serve(ctx context.Context, e *entrance, l net.Listener) {
+	if !e.local {
+		l = netutil.LimitListener(l, openMax)
+	}
+	if e.setting == settingHTTPS {
+		l = tls.NewListener(l, &tls.Config{MinVersion: tls.VersionTLS13, GetCertificate: s.cert.Load().get,
+			NextProtos: []string{"http/1.1"}})
+	}
+	server := &http.Server{Handler: s.handler(e), ReadHeaderTimeout: requestMax, IdleTimeout: time.Minute,
+		MaxHeaderBytes: 16 << 10, ConnContext: withConn, ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
+	s.wg.Go(func() {
+		<-ctx.Done()
+		_ = server.Close() // requests in progress are cut off
+	})
+	s.wg.Go(func() {
+		if err := server.Serve(l); !errors.Is(err, http.ErrServerClosed) {
+			s.node.Reporter(closed(e.setting))(refusal.New("restart the node", "%v", err))
+		}
+	})
+}
+
+func closed(setting string) daemon.Optional {
+	return daemon.Optional{Key: strings.ReplaceAll(setting, ".", "-") + "-closed", What: setting + " is closed"}
 }
 
 // Close closes all addresses, and the connections of requests that are under way.
 func (s *Server) Close() error {
 	s.stop()
-	for _, e := range s.entrances {
-		_ = e.http.Close()     // what is under way is cut off
-		_ = e.listener.Close() // closed already when it was served
-	}
 	s.wg.Wait()
 	return nil
 }

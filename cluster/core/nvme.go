@@ -15,6 +15,7 @@ import (
 // NVMeOptions configure a node's NVMe/TCP target. Without listeners, it has none.
 type NVMeOptions struct {
 	Listeners membership.Listeners
+	Later     bool     // Node.SetNVMeListeners will name them
 	Seed      [32]byte // see target.Config
 
 	DiscoveryPort uint16
@@ -50,7 +51,7 @@ func firstController(id raid.NodeID) uint16 {
 func (x *nvmeFront) init(opt *Options, fr *front.Front, out *outlet, book *peerBook, vols *volumes) {
 	x.front, x.out = fr, out
 	x.book, x.vols = book, vols
-	if opt.NVMe.Listeners == "" {
+	if opt.NVMe.Listeners == "" && !opt.NVMe.Later {
 		return
 	}
 	first := firstController(opt.ID)

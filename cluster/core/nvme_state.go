@@ -1,7 +1,9 @@
 package core
 
 import (
+	"net/netip"
 	"slices"
+	"strings"
 
 	"clade/cluster/core/front"
 	"clade/cluster/core/nvme"
@@ -19,6 +21,30 @@ type nvmeView struct {
 	epoch raid.Epoch
 
 	featureLevel int
+}
+
+// NVMeListener is one of a node's configured addresses.
+type NVMeListener struct {
+	Address netip.AddrPort // for hosts; invalid while its host name does not resolve
+	Open    bool
+}
+
+// SetNVMeListeners says which listeners are open. Hosts are told of the closed ones too, and keep
+// trying them. But a node without an open one offers no NVMe/TCP, so that others own the volumes.
+func (n *Node) SetNVMeListeners(listeners []NVMeListener) {
+	var addresses []string
+	own := make([]nvme.Port, len(listeners))
+	for i, l := range listeners {
+		if l.Address.IsValid() {
+			own[i] = nvme.Port{ID: firstPort(n.opt.ID) + uint16(len(addresses)), Address: l.Address}
+			addresses = append(addresses, l.Address.String())
+		}
+	}
+	n.nvme.target.SetOwnPorts(own)
+	n.opt.NVMe.Listeners = ""
+	if slices.ContainsFunc(listeners, func(l NVMeListener) bool { return l.Open }) {
+		n.opt.NVMe.Listeners = membership.Listeners(strings.Join(addresses, ","))
+	}
 }
 
 // recordListeners proposes the node's addresses until the cluster knows them.
@@ -61,8 +87,12 @@ func (x *nvmeFront) followListeners(nodes []membership.Node) {
 	x.target.SetPorts(ports)
 }
 
+func firstPort(node raid.NodeID) uint16 {
+	return uint16(node%controllerRanges) * membership.MaxListeners
+}
+
 func portsOf(node raid.NodeID, listeners membership.Listeners) (ports []nvme.Port) {
-	first := uint16(node%controllerRanges) * membership.MaxListeners
+	first := firstPort(node)
 	for i, address := range listeners.List() {
 		ports = append(ports, nvme.Port{ID: first + uint16(i), Address: address})
 	}

@@ -19,12 +19,7 @@ const refreshNamesEvery = 30 * time.Second
 
 // keepNames stores the addresses behind host names, for the guardian and the next start. It also
 // looks up the members that have connected to this node, which it may have to dial one day.
-func (r *Runtime) keepNames() {
-	ctx, cancel := context.WithCancel(context.Background())
-	r.wg.Go(func() {
-		<-r.quit
-		cancel()
-	})
+func (r *Runtime) keepNames(ctx context.Context) {
 	var saved resolve.Answers
 	var refreshed *[]mesh.Peer
 	var due time.Time

@@ -9,11 +9,15 @@ import (
 // SetNotice makes the status of all nodes show a notice about this node. It replaces the notice
 // with the same key; an empty text only removes that. Every heartbeat carries it, so keep it short.
 func (r *Runtime) SetNotice(key, what, do string) {
+	r.setNotice(wire.Notice{Key: key, What: what, Do: do})
+}
+
+func (r *Runtime) setNotice(notice wire.Notice) {
 	r.inbox.Put(func() {
 		m := r.node.Machine()
-		m.Notices = slices.DeleteFunc(slices.Clone(m.Notices), func(n wire.Notice) bool { return n.Key == key })
-		if what != "" {
-			m.Notices = append(m.Notices, wire.Notice{Key: key, What: what, Do: do})
+		m.Notices = slices.DeleteFunc(slices.Clone(m.Notices), func(n wire.Notice) bool { return n.Key == notice.Key })
+		if notice.What != "" {
+			m.Notices = append(m.Notices, notice)
 		}
 	})
 }

@@ -3,38 +3,52 @@ package daemon
 import (
 	"context"
 	"crypto/rand"
-	"log/slog"
+	"fmt"
 	"net"
 	"syscall"
 
 	"clade/cluster/core"
-	"clade/cluster/daemon/nvmetcp"
-	"clade/cluster/daemon/san"
-	"clade/cluster/local/clock"
 	"clade/cluster/local/config"
 	"clade/cluster/mesh"
 )
 
-// serveNVMe opens the configured NVMe/TCP addresses. It returns nil if there are none.
-func serveNVMe(cfg *config.Config, log *slog.Logger, loop *san.SAN) (server *nvmetcp.Server, err error) {
-	opt := nvmetcp.Options{NowNs: clock.BootNs, Wake: loop.Wake, Poller: loop.Poller, Log: log}
-	for _, address := range cfg.NVMe.Listen {
-		l, err := listenTCP(address)
-		if err != nil {
-			for _, opened := range opt.Listeners {
-				_ = opened.Close() // it has accepted nothing
+// keepNVMe opens the configured NVMe/TCP addresses, each as soon as it can.
+func (r *Runtime) keepNVMe(ctx context.Context) {
+	listeners := make([]core.NVMeListener, len(r.cfg.NVMe.Listen)) // these two belong to the core
+	discovery := map[string]bool{}
+	for i, address := range r.cfg.NVMe.Listen {
+		o := Optional{Key: fmt.Sprint("nvme-listen-", i), What: "NVMe/TCP is not served at " + address}
+		r.Keep(ctx, &r.wg, o, Once(func() error {
+			one, err := r.cfg.NVMe.Only(i).Resolved(ctx)
+			if err != nil {
+				return err
 			}
-			return nil, config.ListenError("nvme.listen", address, err)
-		}
-		opt.Listeners = append(opt.Listeners, l)
+			l, err := listenTCP(one.Listen[0])
+			if err == nil {
+				context.AfterFunc(ctx, func() { _ = l.Close() }) // the server may never get it
+			}
+			r.inbox.Put(func() {
+				listeners[i] = core.NVMeListener{Address: one.Listeners().List()[0], Open: err == nil}
+				r.node.SetNVMeListeners(listeners)
+				if err != nil {
+					return
+				}
+				r.nvme.Accept(l, i)
+				resolved := r.cfg
+				resolved.NVMe = one
+				for _, at := range resolved.DiscoveryAddresses() {
+					if !discovery[at] {
+						discovery[at] = true
+						r.nvme.ServeDiscovery(at, listenTCP)
+					}
+				}
+			})
+			if err != nil {
+				return config.ListenError("nvme.listen", address, err)
+			}
+			return nil
+		}))
 	}
-	if len(opt.Listeners) > 0 {
-		server = nvmetcp.Serve(opt)
-		for _, address := range cfg.DiscoveryAddresses() {
-			server.ServeDiscovery(address, listenTCP)
-		}
-	}
-	return server, nil
 }
 
 func listenTCP(address string) (*net.TCPListener, error) {
@@ -51,7 +65,7 @@ func listenTCP(address string) (*net.TCPListener, error) {
 }
 
 func nvmeOptions(cfg config.NVMe) core.NVMeOptions {
-	opt := core.NVMeOptions{Listeners: cfg.Listeners(), DiscoveryPort: uint16(cfg.ExtraPort())}
+	opt := core.NVMeOptions{Later: len(cfg.Listen) > 0, DiscoveryPort: uint16(cfg.ExtraPort())}
 	_, _ = rand.Read(opt.Seed[:]) // it never fails
 	return opt
 }

@@ -1,7 +1,6 @@
 package daemon
 
 import (
-	"context"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -10,6 +9,7 @@ import (
 	"log/slog"
 	"net"
 	"path/filepath"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -145,21 +145,13 @@ func (r *Runtime) open() error {
 	r.events = newRecorder(r)
 	r.looks.notifier = newNotifier(r)
 	if r.cfg.Node != r.id.Name {
-		r.log.Warn("config.toml has another name for this node than the cluster; a node keeps the name that it joined with", "ignored", r.cfg.Node)
+		r.cfg.Notes = append(slices.Clip(r.cfg.Notes), config.RenamedText(r.cfg.Node, r.id.Name))
 	}
 	if r.keys, err = keyring.Open(r.opt.Dir); err != nil {
 		return err
 	}
 	r.keys.Plain = r.cfg.Plain
-	r.state, err = guardian.OpenState(r.opt.Dir, guardian.LockWait) // before the first message
-	if errors.Is(err, guardian.ErrLocked) {
-		return refusal.New("see its status: "+refusal.Command("status", "--dir", r.opt.Dir),
-			"the node in %s is running already", r.opt.Dir)
-	}
-	if err == nil {
-		err = datadir.FinishFounding(r.opt.Dir)
-	}
-	if err != nil {
+	if err := r.lockDirectory(); err != nil {
 		return err
 	}
 	if r.raft, err = raftlog.Open(filepath.Join(r.opt.Dir, datadir.RaftFile)); errors.Is(err, raftlog.ErrCorrupt) {
@@ -190,6 +182,9 @@ func (r *Runtime) open() error {
 	if err != nil {
 		return fmt.Errorf("the Raft log: %w", err)
 	}
+	if err := r.checkKeyFiles(logEnd); err != nil {
+		return err
+	}
 	r.mesh = mesh.New(mesh.Options{LogEnd: logEnd, Self: r.id.Self(), Transport: r.opt.Transport, Listener: r.opt.Listener, Keys: r.keys.Keys, Log: r.log,
 		Put: r.inbox.Put, Join: r.admit, Direct: r.san.Poller().Watches(),
 		Lineages: lineages{r}, Request: r.events.answerPeer})
@@ -213,7 +208,23 @@ func (r *Runtime) open() error {
 	return err
 }
 
-// openHostNetworks opens the SAN interfaces and the NVMe/TCP addresses.
+// lockDirectory makes this process the node's only one, and completes the data directory.
+func (r *Runtime) lockDirectory() (err error) {
+	r.state, err = guardian.OpenState(r.opt.Dir, guardian.LockWait) // before the first message
+	if errors.Is(err, guardian.ErrLocked) {
+		return refusal.New("see its status: "+refusal.Command("status", "--dir", r.opt.Dir),
+			"the node in %s is running already", r.opt.Dir)
+	}
+	if err == nil {
+		err = datadir.FinishFounding(r.opt.Dir)
+	}
+	if err != nil {
+		return err
+	}
+	return datadir.RebuildDisks(r.opt.Dir, r.cfg.Disks) // if it cannot write, neither can the log
+}
+
+// openHostNetworks opens the SAN interfaces, and prepares the NVMe/TCP server for keepNVMe.
 func (r *Runtime) openHostNetworks() (err error) {
 	r.san, err = san.Open(san.Options{Interfaces: r.cfg.SAN, Ports: r.opt.Ports, Shelf: r.id.Shelf,
 		SectorCount: r.id.SectorCount, Log: r.log, Errors: r.stats.sanErrors,
@@ -225,11 +236,10 @@ func (r *Runtime) openHostNetworks() (err error) {
 		return err
 	}
 	r.inbox.Wake, r.inbox.Quit = r.san.Wake, r.quit
-	if r.cfg.NVMe, err = r.cfg.NVMe.Resolved(context.Background()); err != nil {
-		return err
+	if len(r.cfg.NVMe.Listen) > 0 {
+		r.nvme = nvmetcp.Serve(nvmetcp.Options{NowNs: clock.BootNs, Wake: r.san.Wake, Poller: r.san.Poller, Log: r.log})
 	}
-	r.nvme, err = serveNVMe(&r.cfg, r.log, r.san)
-	return err
+	return nil
 }
 
 // newNode makes the pure node from what is stored. caught: that has just caught up with the disks.
@@ -281,7 +291,11 @@ func (r *Runtime) start() {
 	r.mesh.Start(r.id.Seeds, r.cfg.Peers)
 	r.disks.Start()
 	r.wg.Go(r.watch)
-	r.wg.Go(r.keepNames)
+	ctx := r.untilQuit()
+	r.keepNVMe(ctx)
+	r.keepFiles(ctx)
+	r.wg.Go(func() { r.keepNames(ctx) })
+	r.wg.Go(func() { r.keepWitnessDoor(ctx) })
 	r.wg.Go(r.watchSafeguards)
 	r.wg.Go(r.copies.run)
 	r.wg.Go(r.clients.run)

@@ -14,11 +14,31 @@ import (
 	"clade/raid"
 )
 
-// accept is the listener's goroutine.
-func (m *Mesh) accept() {
+// AcceptJoins serves a further listener until the caller closes it. It answers only requests to
+// join, and only those that admits accepts.
+func (m *Mesh) AcceptJoins(l net.Listener, admits func(*Hello) bool) {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if m.ctx.Err() != nil {
+		return
+	}
+	context.AfterFunc(m.ctx, func() { _ = l.Close() }) // Close waits for accept
+	m.wg.Go(func() {
+		m.accept(l, func(h *Hello) error {
+			if h.Purpose != ForJoin || !admits(h) {
+				return refuse("use its cluster address, or a new token: clade node invite",
+					"this address of the node admits only a witness with a valid token")
+			}
+			return m.judge(h)
+		})
+	})
+}
+
+// accept is a listener's goroutine.
+func (m *Mesh) accept(l net.Listener, judge func(*Hello) error) {
 	var under handshakes
 	for {
-		c, err := m.opt.Listener.Accept()
+		c, err := l.Accept()
 		if err != nil {
 			if m.ctx.Err() != nil || errors.Is(err, net.ErrClosed) {
 				return
@@ -29,7 +49,7 @@ func (m *Mesh) accept() {
 		}
 		ctx, end := under.begin(m.ctx, c.RemoteAddr())
 		m.wg.Go(func() {
-			p, err := m.welcome(ctx, c)
+			p, err := m.welcome(ctx, c, judge)
 			end()
 			if p == nil {
 				_ = c.Close() // all has been said
@@ -44,7 +64,7 @@ func (m *Mesh) accept() {
 }
 
 // welcome is the listening side's handshake; nil when the connection is over.
-func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
+func (m *Mesh) welcome(ctx context.Context, c net.Conn, judge func(*Hello) error) (*Conn, error) {
 	tune(c)
 	_ = c.SetDeadline(time.Now().Add(helloTimeout))
 	stop := context.AfterFunc(ctx, func() { _ = c.Close() })
@@ -61,7 +81,7 @@ func (m *Mesh) welcome(ctx context.Context, c net.Conn) (*Conn, error) {
 		h.From = session.Peer
 	}
 	w := Welcome{Hello: m.hello(h.Purpose)}
-	if err = m.judge(&h); err == nil && h.Purpose == ForJoin {
+	if err = judge(&h); err == nil && h.Purpose == ForJoin {
 		_ = c.SetDeadline(time.Now().Add(joinTimeout + helloTimeout))
 		ctx, cancel := context.WithTimeout(m.ctx, joinTimeout)
 		err = m.opt.Join(ctx, &h, &w)

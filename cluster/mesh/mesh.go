@@ -122,7 +122,7 @@ func New(o Options) *Mesh {
 // Start lets the mesh accept connections, and connect to the peers. If a peer does not answer at its former address, the mesh also looks for it at
 // the addresses in seek.
 func (m *Mesh) Start(peers []Peer, seek []string) {
-	m.wg.Go(m.accept)
+	m.wg.Go(func() { m.accept(m.opt.Listener, m.judge) })
 	m.SetPeers(peers)
 	m.wg.Go(func() { m.seek(seek) })
 }

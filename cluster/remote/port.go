@@ -22,7 +22,6 @@ const portOffset = 100
 type port struct {
 	listener net.Listener
 	close    func() // nil: it is not open
-	lastErr  string // logged once
 }
 
 func (s *Service) needsPort(r *membership.Replication) bool {
@@ -33,6 +32,10 @@ func (s *Service) needsPort(r *membership.Replication) bool {
 // tendPort keeps the port open while there is a peer or an invitation, and publishes its address.
 func (s *Service) tendPort(ctx context.Context, st *membership.State) {
 	r, self := &st.Replication, st.Node(s.local.ID)
+	var failure error
+	if s.opt.Report != nil {
+		defer func() { s.opt.Report(failure) }()
+	}
 	if self == nil || !s.needsPort(r) {
 		s.port.shut()
 		return
@@ -40,10 +43,7 @@ func (s *Service) tendPort(ctx context.Context, st *membership.State) {
 	if s.port.close == nil {
 		l, err := s.listen(r.Port(self.ID))
 		if err != nil {
-			if err.Error() != s.port.lastErr {
-				s.opt.Log.Error("cannot open the port for replication peers", "err", err)
-			}
-			s.port.lastErr = err.Error()
+			failure = err
 			return
 		}
 		s.port = port{listener: l, close: s.serve(ctx, l)}
@@ -84,6 +84,9 @@ func (s *Service) serve(ctx context.Context, l net.Listener) (stop func()) {
 // listen opens admin.peer. Without that setting it takes the default port, or else the one that it
 // had before, or else any.
 func (s *Service) listen(previous string) (l net.Listener, err error) {
+	if s.opt.Withheld != nil {
+		return nil, s.opt.Withheld
+	}
 	if s.opt.Listen != "" {
 		if l, err = resolve.Listen(s.opt.Listen, resolve.ForNodes); err != nil {
 			return nil, config.ListenError("admin.peer", s.opt.Listen, err)

@@ -50,6 +50,8 @@ type Options struct {
 	ClusterAddr string // where the node listens for the nodes of its own cluster
 	Wall        func() time.Time
 	Log         *slog.Logger
+	Withheld    error       // why the port must stay closed; nil: it may open
+	Report      func(error) // takes the result of each look at the port; may be nil
 
 	pollEvery time.Duration // tests poll more often; 0: as the protocol says
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"strings"
 	"time"
 
 	"clade/cluster/local/config"
@@ -49,6 +50,8 @@ type door struct {
 	addr   string
 	secret secure.Secret // of the token; zero: there is none
 	seen   membership.PublicKey
+
+	addresses []string // all of the token's: see findAddress
 }
 
 // newDoor returns the door at a member's address, or the one that a token names.
@@ -81,7 +84,8 @@ func doorAt(caller mesh.Caller, addr string) (*door, error) {
 	if err != nil {
 		return nil, refusal.New("", "%v", err)
 	}
-	d.addr, d.secret = token.Addr, token.Secret
+	d.addresses = strings.Split(token.Addr, ",")
+	d.addr, d.secret = d.addresses[0], token.Secret
 	d.Want = func(public membership.PublicKey) error { return d.same(token.Names(public)) }
 	return d, nil
 }

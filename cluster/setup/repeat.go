@@ -3,9 +3,8 @@ package setup
 import (
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
-	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"slices"
@@ -21,7 +20,7 @@ import (
 	"clade/membership"
 )
 
-const choicesFile = "setup.json"
+const choicesFile = datadir.SetupFile
 
 // choices are the settings of Init and Join that only the cluster metadata holds otherwise. A node
 // has no copy of that before its first start.
@@ -31,6 +30,8 @@ type choices struct {
 	SecretID membership.Hash      `json:"secret_id,omitzero"`
 	Strict   bool                 `json:"strict,omitempty"`
 	Disks    []string             `json:"disks"` // nil: not recorded
+
+	WitnessDoor config.WitnessDoor `json:"witness_door,omitzero"`
 }
 
 func saveChoices(dir string, c choices) error {
@@ -61,16 +62,18 @@ func Inspect(dir string) (_ *Existing, err error) {
 	if x.Identity, err = datadir.LoadIdentity(dir); err != nil {
 		return nil, err
 	}
-	if x.Config, err = config.Load(dir); err != nil {
+	if x.Config, err = config.LoadTolerant(dir); err != nil {
 		return nil, err
 	}
 	x.Config = x.Config.WithDefaults()
-	for name, into := range map[string]any{datadir.DisksFile: &x.Disks, choicesFile: &x.chosen} {
-		if err := datadir.ReadJSON(filepath.Join(dir, name), into); err != nil && !errors.Is(err, fs.ErrNotExist) {
-			return nil, err
-		}
+	if datadir.ReadJSON(filepath.Join(dir, choicesFile), &x.chosen) != nil {
+		x.chosen = nil
 	}
-	x.Disks = append(x.Disks, x.Config.Disks...)
+	listed, held, err := datadir.Disks(dir)
+	if err != nil { // the node rebuilds the list in the same way
+		listed = slices.Sorted(maps.Keys(held))
+	}
+	x.Disks = append(listed, x.Config.Disks...)
 	var newest *membership.Backup
 	for _, path := range x.Disks {
 		_, b, err := diskformat.ReadState(path)

@@ -79,6 +79,8 @@ type InitOptions struct {
 	Secret secure.Secret
 	// Nodes is the number of machines that the cluster waits for: see membership.AwaitNodes.
 	Nodes int
+
+	WitnessDoor bool // see config.WitnessDoor.Allowed
 }
 
 // Prepared is the result of Init and Join.
@@ -151,11 +153,13 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if err == nil {
 		err = f.proposeSettings(&opt)
 	}
+	witnessDoor := config.WitnessDoor{Allowed: opt.WitnessDoor}
 	if err == nil && opt.Secret != (secure.Secret{}) {
 		_, err = f.propose(JoinSecretInvite(opt.Secret))
 	} else if err == nil {
 		var c *membership.NodeInvite
-		if out.Token, c, err = NewInvite(cfg.Advertise, keys.Own().Public); err == nil {
+		if out.Token, c, err = NewInvite(witnessDoor.TokenAddresses(cfg.Advertise, 1), keys.Own().Public); err == nil {
+			witnessDoor.First = c.Invite
 			_, err = f.propose(c)
 		}
 	}
@@ -175,7 +179,7 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if opt.DryRun {
 		return out.foresee(opt.Disks, probes), nil
 	}
-	chosen := choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash()), opt.Strict, opt.Disks}
+	chosen := choices{opt.Rack, opt.Class, secretID(opt.Secret.Hash()), opt.Strict, opt.Disks, witnessDoor}
 	if err := saveChoices(opt.Dir, chosen); err != nil {
 		return nil, err
 	}
@@ -446,6 +450,8 @@ type JoinOptions struct {
 	ReplaceID raid.NodeID // see membership.NodeClaim.Confirmed
 	NoCreate  bool        // Applicant.Survey lets no machine create a cluster
 
+	WitnessDoor bool // as in InitOptions
+
 	// Complete fills in the settings whose defaults depend on the cluster. It may be nil.
 	Complete func(*config.Config, *mesh.Joined) error
 }
@@ -475,6 +481,9 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 	door, err := newDoor(opt.Transport, dir, opt.Addr)
 	if err != nil {
 		return nil, err
+	}
+	if opt.Witness {
+		door.findAddress(ctx)
 	}
 	if err := door.useJoinSecret(ctx, opt.Secret); err != nil {
 		return nil, err
@@ -535,6 +544,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 			return nil, err
 		}
 	}
+	chosen.WitnessDoor.Allowed = opt.WitnessDoor
 	if err := saveChoices(opt.Dir, chosen); err != nil {
 		return nil, err
 	}

@@ -23,6 +23,7 @@ func Describe(ctx context.Context, addr string, secret secure.Secret) (*mesh.Joi
 	if err != nil {
 		return nil, err
 	}
+	d.findAddress(ctx)
 	if err := d.useJoinSecret(ctx, secret); err != nil {
 		return nil, err
 	}

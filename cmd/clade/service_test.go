@@ -3,7 +3,6 @@ package main
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -90,21 +89,21 @@ func TestANodeRunsAsAnUnprivilegedUser(t *testing.T) {
 		t.Errorf("the node lacks a permission:\n%s", text)
 	}
 
-	// Root has edited the disk list, and left it unreadable or malformed.
-	for _, x := range []struct {
-		owner      int
-		text, want string
-	}{{0, "[]", "chown -Rh"}, {nobody, "[", "disks.json"}} {
-		list := filepath.Join(data, datadir.DisksFile)
-		if err := errors.Join(os.RemoveAll(list), os.WriteFile(list, []byte(x.text), 0o600), os.Chown(list, x.owner, x.owner)); err != nil {
-			t.Fatal(err)
-		}
-		log.Reset()
-		again := command()
-		late := time.AfterFunc(3*time.Minute, func() { _ = again.Process.Signal(syscall.SIGTERM) })
-		_ = again.Run() // the exit code is checked below
-		if late.Stop(); again.ProcessState.ExitCode() != refusal.Refused || !strings.Contains(log.String(), x.want) {
-			t.Errorf("without a readable list of its disks it ends with %v:\n%s", again.ProcessState, log.String())
-		}
+	// Root has run the node, and left its key unreadable.
+	if err := os.Chown(filepath.Join(data, datadir.OwnKeyFile), 0, 0); err != nil {
+		t.Fatal(err)
+	}
+	log.Reset()
+	again := command()
+	late := time.AfterFunc(3*time.Minute, func() { _ = again.Process.Signal(syscall.SIGTERM) })
+	_ = again.Run() // the exit code is checked below
+	if late.Stop(); again.ProcessState.ExitCode() != refusal.Refused || !strings.Contains(log.String(), "chown -Rh") {
+		t.Errorf("without a readable key it ends with %v:\n%s", again.ProcessState, log.String())
+	}
+
+	// Root can read that file, but the check must judge as the node's user.
+	replaceInFile(t, filepath.Join(data, datadir.ConfigFile), "[admin]", "[admin]\ncert = 'node.key'\nkey = 'node.key'")
+	if out, _ := clade("config", "check"); !strings.Contains(out, "permission denied") {
+		t.Errorf("config check:\n%s", out)
 	}
 }

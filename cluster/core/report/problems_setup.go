@@ -30,7 +30,11 @@ func (w *View) setupNotices(out *Status) {
 	}
 	for _, notice := range notices {
 		nodes := reporters[notice]
-		out.notice(nodeKey(nodes[0])+"-"+notice.Key, notice.Do, "%s: %s", nodeNames(nodes), notice.What)
+		add := out.notice
+		if notice.Problem {
+			add = out.add
+		}
+		add(nodeKey(nodes[0])+"-"+notice.Key, notice.Do, "%s: %s", nodeNames(nodes), notice.What)
 	}
 	if lostJoinSecret(&w.State.Credentials) {
 		out.notice("join-secret", "set it again: clade node invite --secret-file FILE",

@@ -23,4 +23,5 @@ type LinkReport struct {
 // Notice is a flaw in a node's setup that only that node can detect. Status shows it on all nodes.
 type Notice struct {
 	Key, What, Do string
+	Problem       bool `json:",omitempty"` // the cluster is not HEALTHY; older releases show a note
 }

@@ -28,6 +28,8 @@ type Work struct {
 	running sync.WaitGroup
 }
 
+var peerPort = daemon.Optional{Key: "admin-peer", What: "the port for replication peers is closed", Note: true}
+
 // With returns what daemon.Options.Admin takes. It opens the node's admin API, and runs the
 // background work until the node stops.
 func With(log *slog.Logger, open func(*daemon.Runtime, *Work) (io.Closer, error)) func(*daemon.Runtime) (
@@ -36,7 +38,8 @@ func With(log *slog.Logger, open func(*daemon.Runtime, *Work) (io.Closer, error)
 		life, stop := context.WithCancel(context.Background())
 		w, id, config := &Work{Status: &daemon.Statuses{Node: r}, stop: stop}, r.Identity().Node, r.Options().Config
 		w.Replicator = remote.New(remote.Node{ID: id, Admin: r.Admin, State: r.State, Status: w.clusterStatus},
-			remote.Options{Listen: config.Admin.Peer, ClusterAddr: r.Addr(), Wall: clock.Wall, Log: log})
+			remote.Options{Listen: config.Admin.Peer, ClusterAddr: r.Addr(), Wall: clock.Wall, Log: log,
+				Withheld: config.Withheld("admin.peer", config.Admin.Peer), Report: r.Reporter(peerPort)})
 		record := func(what string, err error) {
 			e := events.Command(time.Now().UnixMilli(), what, "the volume's owner", config.Node, err)
 			r.Said(e)

@@ -90,9 +90,14 @@ func Serve(opt Options) *Server {
 	s.life, s.stop = context.WithCancel(context.Background())
 	s.Offload(false)
 	for i, l := range opt.Listeners {
-		s.acceptors.Go(func() { s.accept(l, i) })
+		s.Accept(l, i)
 	}
 	return s
+}
+
+// Accept adds a listener, by its index among the node's. The server closes it.
+func (s *Server) Accept(l *net.TCPListener, index int) {
+	s.acceptors.Go(func() { s.accept(l, index) })
 }
 
 func (s *Server) accept(l *net.TCPListener, listener int) {

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
-	"os"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -21,7 +20,6 @@ import (
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/sendqueue"
 	"clade/cluster/local/ownuse"
-	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -79,10 +77,6 @@ func Open(opt Options) (*SAN, error) {
 		port, err := s.openPort(p)
 		if err == nil {
 			err = p.open(port)
-		}
-		if errors.Is(err, os.ErrPermission) {
-			return s, refusal.New("run this as root, or give it CAP_NET_RAW (setcap cap_net_raw+ep, or AmbientCapabilities=CAP_NET_RAW in the unit)",
-				"SAN interface %s: %v: raw Ethernet needs it", spec, err)
 		}
 		if err != nil {
 			s.opt.Log.Error("cannot open SAN interface; retrying", "path", i, "interface", spec, "err", err)

@@ -18,8 +18,8 @@ type Admin struct {
 	TCP     string `toml:"tcp" comment:"address for the admin API without authentication; prefer https"`
 }
 
-// validate reports invalid addresses.
-func (c *Admin) validate(listens func(key, addr, example string)) {
+// EachAddress calls listens with each TCP address that is set.
+func (c *Admin) EachAddress(listens func(key, addr, example string)) {
 	page := c.Page
 	if page == "none" {
 		page = ""

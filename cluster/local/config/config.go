@@ -2,6 +2,7 @@
 // addresses. It does not depend on a running node, so commands use it too.
 //
 // Start with config.go, which has the keys and their defaults, then file.go, which reads a file.
+// tolerant.go reads a file with mistakes, for a node that has to start anyway.
 package config
 
 import (
@@ -67,6 +68,8 @@ type Config struct {
 
 	// Notes say how the file was read where it may mean something else. A node starts with it all the same.
 	Notes []string `toml:"-"`
+	// Ignored are the keys that LoadTolerant has left out.
+	Ignored []Ignored `toml:"-"`
 	// Found is the result of FindMachine. It is not saved, as a data directory may move to another machine.
 	Found membership.Machine `toml:"-"`
 	// Declined are the duties whose keys the file explicitly leaves empty.
@@ -167,9 +170,21 @@ func (e *Error) Unwrap() error { return e.Err }
 // Validate says what is wrong with a configuration that has its defaults, and what to do about it, in an Error.
 func (c *Config) Validate() error {
 	var errs []error
-	bad := func(key, format string, args ...any) {
+	c.validate(func(key, format string, args ...any) {
 		errs = append(errs, fmt.Errorf("%s: %s", key, fmt.Sprintf(format, args...)))
+	})
+	if len(errs) > 0 {
+		return &Error{errors.Join(errs...)}
 	}
+	return nil
+}
+
+// RenamedText explains a key node that differs from the name in the cluster.
+func RenamedText(written, name string) string {
+	return fmt.Sprintf("node = %.80q has no effect, because a node cannot be renamed: write %q", written, name)
+}
+
+func (c *Config) validate(bad func(key, format string, args ...any)) {
 	if c.Node == "" {
 		bad("node", "is empty: give this node a name that no other node of the cluster has")
 	}
@@ -186,7 +201,7 @@ func (c *Config) Validate() error {
 		}
 	}
 	listens("listen", c.Listen, "10.0.0.1:7770")
-	c.Admin.validate(listens)
+	c.Admin.EachAddress(listens)
 	if host, port, err := net.SplitHostPort(c.Advertise); err != nil || host == "" || net.ParseIP(host).IsUnspecified() || !isPort(port) {
 		bad("advertise", "%q is not an address that other nodes can connect to: "+
 			"write host:port with this node's address in the cluster network", c.Advertise)
@@ -225,10 +240,6 @@ func (c *Config) Validate() error {
 	if c.Cache.Volume != 0 && c.Cache.Volume < least {
 		bad("cache.volume", "%s is too small: use at least 4MiB, or remove the key", c.Cache.Volume)
 	}
-	if len(errs) > 0 {
-		return &Error{errors.Join(errs...)}
-	}
-	return nil
 }
 
 // isPort reports whether others can connect to a port: 0 is any when listening, and none for them.

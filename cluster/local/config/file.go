@@ -153,8 +153,8 @@ func decodeMisplaced(text []byte, strict *toml.StrictMissingError) (c Config, tr
 	if err := toml.Unmarshal(text, &tree); err != nil {
 		return c, nil, fmt.Errorf(": %w", err)
 	}
-	var known, notes, unknown []string
-	c.eachKey(func(key string, _ any) { known = append(known, key) })
+	known := keyNames()
+	var notes, unknown []string
 	for i := range strict.Errors {
 		if len(unknown) == unknownKeysShown {
 			unknown = append(unknown, fmt.Sprintf("and %d more", len(strict.Errors)-i))

@@ -57,6 +57,15 @@ func (c *Config) DiscoveryAddresses() (addresses []string) {
 	return addresses
 }
 
+// Only returns n with one of its listeners.
+func (n NVMe) Only(i int) NVMe {
+	n.Listen = n.Listen[i : i+1]
+	if len(n.Advertise) > 0 {
+		n.Advertise = n.Advertise[i : i+1]
+	}
+	return n
+}
+
 // Resolved replaces host names by their present addresses: NVMe discovery cannot carry names.
 func (n NVMe) Resolved(ctx context.Context) (_ NVMe, err error) {
 	n.Listen, n.Advertise = slices.Clone(n.Listen), slices.Clone(n.Advertise)

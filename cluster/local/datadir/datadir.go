@@ -45,6 +45,7 @@ const (
 	AlertsFile    = "alerts.json"       // recent alerts, and how far they have been delivered
 	ServedFile    = "served.json"       // when the node last served: reveals an outage afterwards
 	ClockFile     = "clock.json"        // recent jumps of the cluster's time
+	SetupFile     = "setup.json"        // what init or join was asked for
 	OwnKeyFile    = "node.key"
 	OtherKeysFile = "node.key.other" // all keys by which the cluster may know the node: see mesh.Keys
 	KeysFile      = "keys.json"      // keys of all members, once the cluster uses them

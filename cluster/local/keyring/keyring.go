@@ -25,6 +25,9 @@ import (
 // Keyring keeps the keys that a node knows in its data directory.
 type Keyring struct {
 	*mesh.Keys
+	// Damage says which files Open could not read. The node learns their contents again.
+	Damage error
+
 	dir string
 
 	files   sync.Mutex         // guards the key files
@@ -44,11 +47,13 @@ func Open(dir string) (*Keyring, error) {
 		return nil, err
 	}
 	others, err := loadKeys(filepath.Join(dir, datadir.OtherKeysFile))
-	if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+	if !errors.Is(err, fs.ErrNotExist) {
+		k.Damage = err // they matter only during a change of the key, which the peers then refuse
 	}
-	if err := datadir.ReadJSON(filepath.Join(dir, datadir.KeysFile), &k.saved); err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, refusal.New("restore it from a backup, or join as a new node", "%v", err)
+	err = datadir.ReadJSON(filepath.Join(dir, datadir.KeysFile), &k.saved)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
+		// Unlike nil, an empty list trusts nobody until the Raft log has named the members.
+		k.saved, k.Damage = []membership.KeyOf{}, errors.Join(k.Damage, err)
 	}
 	k.Keys = mesh.NewKeys(own, others, k.saved)
 	return k, nil

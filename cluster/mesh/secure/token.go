@@ -14,7 +14,7 @@ import (
 
 // Token lets one machine join. It identifies the node at Addr by the hash of its key, and contains the secret that the cluster asks for.
 type Token struct {
-	Addr   string // cluster address of a member
+	Addr   string // cluster address of a member; its other addresses may follow, after commas
 	Node   [16]byte
 	Secret Secret
 }
@@ -69,8 +69,10 @@ func ParseToken(s string) (Token, error) {
 	if !ok {
 		return t, errNoToken
 	}
-	if _, _, err := net.SplitHostPort(addr); err != nil || len(addr) > membership.MaxAddrBytes {
-		return t, errNoToken
+	for one := range strings.SplitSeq(addr, ",") {
+		if _, _, err := net.SplitHostPort(one); err != nil || len(addr) > membership.MaxAddrBytes {
+			return t, errNoToken
+		}
 	}
 	raw, err := base64.RawURLEncoding.Strict().DecodeString(text)
 	if err != nil || len(raw) != tokenBytes {

@@ -88,7 +88,7 @@ func findRemains(opt *Options) (*remains, error) {
 	switch err := datadir.ReadJSON(filepath.Join(opt.Dir, datadir.IdentityFile), &id); {
 	case err == nil:
 		out.Witness = id.Witness
-		if c, err := config.Load(opt.Dir); err == nil {
+		if c, err := config.LoadTolerant(opt.Dir); err == nil {
 			cfg = c
 		}
 		var known []string

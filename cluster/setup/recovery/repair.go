@@ -49,7 +49,7 @@ func Repair(opt RepairOptions) (done []DiskRepair, err error) {
 	}
 	if opt.Path != "" {
 		paths = []string{opt.Path}
-	} else if cfg, err := config.Load(opt.Dir); err == nil {
+	} else if cfg, err := config.LoadTolerant(opt.Dir); err == nil {
 		paths = append(paths, cfg.Disks...)
 	}
 	if _, err := datadir.LoadIdentity(opt.Dir); err != nil && len(paths) == 0 {

@@ -123,6 +123,9 @@ func (t *Target) discoveryLog(c *controller, cmd *nvme.Command) []byte {
 	})
 }
 
+// SetOwnPorts replaces Config.Ports. A listener whose address is not known yet has a zero port.
+func (t *Target) SetOwnPorts(ports []nvme.Port) { t.cfg.Ports = ports }
+
 // ownPorts returns where a host may have reached its discovery controller. nvme-cli 3 keeps a
 // persistent connection only if the log lists that address. Clade's own hosts get no such entry,
 // because they divide the number of entries by that of the volumes, which they read first.
@@ -131,6 +134,9 @@ func (t *Target) ownPorts(c *controller) (ports []nvme.Port) {
 		return nil
 	}
 	for listener, p := range t.cfg.Ports {
+		if !p.Address.IsValid() {
+			continue
+		}
 		if c.admin.listener == DiscoveryListener {
 			p.Address = netip.AddrPortFrom(p.Address.Addr(), t.cfg.DiscoveryPort)
 		} else if c.admin.listener != listener {

@@ -53,7 +53,7 @@ type Target struct {
 func Connect(dir string, addresses []string, tokenFile string) (*client.Client, error) {
 	if len(addresses) == 0 {
 		socket := filepath.Join(dir, "admin.sock")
-		if c, err := config.Load(dir); err == nil {
+		if c, err := config.LoadTolerant(dir); err == nil {
 			socket = config.SocketPath(dir, c)
 		}
 		addresses = []string{"unix:" + socket}

@@ -4,10 +4,12 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/core/report"
+	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
 	"clade/cluster/timetext"
@@ -54,7 +56,7 @@ admits any number of machines, through any node, until 'clade invitation revoke'
 			out := map[string]any{"token": self.Addr, "command": refusal.Command("join", self.Addr)}
 			note := "Any machine can join until the upgrade of this cluster is finished: clade upgrade finish"
 			if self.PublicKey != (membership.PublicKey{}) { // older nodes have no route for invitations
-				token, c, err := setup.NewInvite(self.Addr, self.PublicKey)
+				token, c, err := setup.NewInvite(tokenAddresses(cmd.Context(), env.node, self), self.PublicKey)
 				if err != nil {
 					return err
 				}
@@ -76,6 +78,16 @@ admits any number of machines, through any node, until 'clade invitation revoke'
 	}
 	JoinSecretFlag(cmd, &secretFile)
 	return cmd
+}
+
+// tokenAddresses knows a node's other addresses only on its own machine.
+func tokenAddresses(ctx context.Context, t *Target, self *report.NodeStatus) string {
+	s, err := t.Status(ctx)
+	if err != nil || t.addr != "" {
+		return self.Addr
+	}
+	nodes := slices.DeleteFunc(s.Nodes, func(n report.NodeStatus) bool { return n.Witness })
+	return config.LoadWitnessDoor(t.Dir).TokenAddresses(self.Addr, len(nodes))
 }
 
 func nodeRekeyCommand(env *commandEnv) *cobra.Command {

@@ -52,7 +52,7 @@ func isNode(root string) bool {
 
 // nodeInterfaces returns the SAN interfaces of this host's node. It cannot be heard on them before it serves its host.
 func nodeInterfaces() (names []string) {
-	c, err := config.Load(machine.DefaultDir)
+	c, err := config.LoadTolerant(machine.DefaultDir)
 	if err != nil {
 		return nil // the node says what is wrong
 	}

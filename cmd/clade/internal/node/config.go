@@ -5,13 +5,11 @@ import (
 	"fmt"
 	"io"
 	"io/fs"
-	"os"
 	"path/filepath"
 
 	"github.com/pelletier/go-toml/v2"
 	"github.com/spf13/cobra"
 
-	"clade/aoe/link"
 	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
@@ -43,11 +41,12 @@ func newConfigCheckCommand() *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "check [FILE]",
 		Short: "Validate config.toml without starting or changing the node",
-		Long: `Validate config.toml as 'clade serve' does. Run this before you restart a node: a node
-with an invalid configuration does not start. FILE defaults to config.toml in the data
-directory.
+		Long: `Validate config.toml, and look for what a start would find. Run this before you restart
+a node. FILE defaults to config.toml in the data directory.
 
-SAN interfaces, disks and certificates that this machine lacks are reported as warnings.
+Every mistake makes the file invalid, even one that 'clade serve' would only report: an
+unknown key, a certificate with the wrong key, or a changed node name. Warnings are about
+this machine: missing interfaces, addresses, disks and files, and ports in use.
 
 Exit codes: 0 the file is valid, 2 it is invalid or cannot be read.`,
 		Example: "  clade config check && systemctl restart clade\n  clade config check new-config.toml",
@@ -57,7 +56,11 @@ Exit codes: 0 the file is valid, 2 it is invalid or cannot be read.`,
 			if err != nil {
 				return err
 			}
-			result := configCheck{File: path, Valid: true, Warnings: configWarnings(&c, filepath.Dir(path))}
+			warnings, err := checkStart(cmd.Context(), &c, filepath.Dir(path))
+			if err != nil {
+				return refusal.Fail(refusal.Usage, "", "%s: %w", path, err)
+			}
+			result := configCheck{File: path, Valid: true, Warnings: warnings}
 			return flags.printer.Print(cmd, result, func(w io.Writer) {
 				for _, warning := range result.Warnings {
 					fmt.Fprintln(w, cli.Wrap("warning: "+warning, "  ", cli.Columns))
@@ -129,31 +132,4 @@ func withConfigFlags(cmd *cobra.Command, flags *configFlags) *cobra.Command {
 		"data directory (also CLADE_DIR)")
 	cmd.Flags().BoolVar(&flags.printer.JSON, "json", false, "print the result as JSON")
 	return cmd
-}
-
-// configWarnings returns the ambiguous values of a valid configuration, and the things that it
-// names but this machine lacks. Relative paths are taken from dir.
-func configWarnings(c *config.Config, dir string) []string {
-	warnings := append([]string{}, c.Notes...)
-	for _, spec := range c.SAN {
-		if _, err := link.Resolve(spec); errors.Is(err, link.ErrGone) {
-			warnings = append(warnings, fmt.Sprintf("san: this machine has no interface %q; see: ip link", spec))
-		} else if err != nil {
-			warnings = append(warnings, "san: "+err.Error())
-		}
-	}
-	exist := func(key string, paths ...string) {
-		for _, path := range paths {
-			if path != "" && !filepath.IsAbs(path) {
-				path = filepath.Join(dir, path)
-			}
-			if _, err := os.Stat(path); path != "" && err != nil {
-				warnings = append(warnings, key+": "+err.Error())
-			}
-		}
-	}
-	exist("disks", c.Disks...)
-	exist("admin.cert", c.Admin.Cert)
-	exist("admin.key", c.Admin.Key)
-	return warnings
 }

@@ -61,7 +61,7 @@ func (f *nodeFlags) initialize(cmd *cobra.Command, cluster *clusterFlags, cfg *c
 	out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: cluster.name, Shelf: uint16(cluster.shelf),
 		SectorCount: uint8(cluster.sectors), Nodes: len(f.joins.peers),
 		Witness: f.witness, Config: *cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
-		Secret: f.script.secret, Strict: f.strict,
+		Secret: f.script.secret, Strict: f.strict, WitnessDoor: f.mayListenAnywhere(),
 		Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
 	if err != nil {
 		return nil, ctl.SayDestroy(cmd, nil, err)

@@ -52,6 +52,7 @@ func (f *nodeFlags) find(cmd *cobra.Command, member string, cluster string, shel
 		return err
 	}
 	member, _, _ = strings.Cut(member, "/") // a token goes on with secrets
+	member, _, _ = strings.Cut(member, ",")
 	var have findings
 	var err error
 	if have.nics, err = machine.NICs(); err != nil {

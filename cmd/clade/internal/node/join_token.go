@@ -1,6 +1,9 @@
 package node
 
 import (
+	"fmt"
+	"io"
+	"net"
 	"os"
 	"slices"
 	"strings"
@@ -8,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/local/config"
+	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -24,6 +29,19 @@ func takeToken(cmd *cobra.Command, args []string) (string, error) {
 		return token, nil
 	}
 	return cli.ReadInvitation(cmd, "clade join")
+}
+
+// mayListenAnywhere reports whether --listen leaves the node free to accept a witness elsewhere.
+func (f *nodeFlags) mayListenAnywhere() bool {
+	return f.listen == "" || net.ParseIP(hostOf(config.WithPort(f.listen))).IsUnspecified()
+}
+
+// printWitnessCommand prints nothing for a token with only the cluster address.
+func printWitnessCommand(w io.Writer, token string) {
+	if strings.Contains(token, ",") {
+		fmt.Fprintf(w, "if there are only two nodes, on a witness in any of their networks: %s\n",
+			refusal.Command("join", token, "--witness"))
+	}
 }
 
 // hide overwrites a secret that is part of one of this process's arguments, in the memory from which the kernel shows them. Strings from

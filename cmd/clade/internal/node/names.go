@@ -2,7 +2,6 @@ package node
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"os/signal"
 	"syscall"
@@ -17,7 +16,7 @@ import (
 // servers publish a name only after the machine has started.
 const namesWait = time.Minute
 
-// awaitOwnNames returns when the node's host names lead to this machine. If they do not in time,
+// awaitOwnNames returns when the cluster address leads to this machine. If it does not in time,
 // the start reports why. It returns false if a signal has come.
 func awaitOwnNames(ctx context.Context, c *config.Config, log *slog.Logger) bool {
 	ctx, stop := signal.NotifyContext(ctx, syscall.SIGTERM, syscall.SIGINT)
@@ -25,9 +24,7 @@ func awaitOwnNames(ctx context.Context, c *config.Config, log *slog.Logger) bool
 	waiting, cancel := context.WithTimeout(ctx, namesWait)
 	defer cancel()
 	for first := true; ; first = false {
-		_, errCluster := resolve.Own(waiting, c.Listen, resolve.ForNodes)
-		_, errNVMe := c.NVMe.Resolved(waiting)
-		err := errors.Join(errCluster, errNVMe)
+		_, err := resolve.Own(waiting, c.Listen, resolve.ForNodes)
 		if err != nil && first {
 			log.Warn("waiting until this node's host name resolves to this machine", "limit", namesWait, "err", err)
 		}

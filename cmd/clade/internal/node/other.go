@@ -30,3 +30,5 @@ func (heap) hold() {}
 func prepareHeap(int64, *slog.Logger) heap { return heap{} }
 
 func bePatient(<-chan struct{}, *slog.Logger) {}
+
+func asOwnerOf(_ string, do func()) { do() }

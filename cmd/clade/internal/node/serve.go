@@ -58,9 +58,14 @@ dies, the guardian proves its death to the other nodes, so that they take over i
 volumes within tens of milliseconds. Then it exits with code 10, so that systemd
 restarts the node, or restarts the worker itself (--restart).
 
-systemd does not restart the node after exit code 2 or 4. Code 2 means that config.toml
-is invalid: see 'clade config check'. Code 4 means that the node is already running,
-its port is in use, or its release is too old for the cluster.
+Only the node's identity, its Raft log and its cluster port can keep it from starting.
+It runs without any other listener, certificate or key of config.toml that it cannot use,
+and 'clade status' reports that. It keeps retrying listeners and certificates.
+
+systemd does not restart the node after exit code 2 or 4. Code 2 means that a flag is
+wrong, or that config.toml has no usable cluster address: see 'clade config check'.
+Code 4 means that the node is already running, its cluster port is in use, its identity
+or Raft log is damaged, or its release is too old for the cluster.
 
 On SIGTERM or SIGINT the node hands its volumes over to other nodes, which may take up
 to timing.drain (10 s), and then stops. A second signal stops it immediately. It ignores
@@ -110,7 +115,7 @@ func (f *serveFlags) config() (config.Config, error) {
 	if err := readable(f.dir); err != nil {
 		return config.Config{}, err
 	}
-	c, err := config.Load(f.dir)
+	c, err := config.LoadTolerant(f.dir)
 	if err != nil {
 		return c, refusal.Fail(refusal.Usage, "", "%w", err)
 	}

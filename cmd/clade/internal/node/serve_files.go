@@ -15,12 +15,11 @@ import (
 	"clade/cluster/refusal"
 )
 
-// readable refuses to start a node whose data directory has files that it cannot read. Without the list of its disks, for example, it would
-// run without them. Such files are left when root has run the node, or a command of it, and the directory is another user's.
+// readable refuses to start a node that cannot read its identity, its Raft log or its cluster
+// address. Such files are left when root has run the node, and the directory is another user's.
 func readable(dir string) error {
-	for _, name := range []string{datadir.ConfigFile, datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest, datadir.StateFile,
-		datadir.DisksFile, datadir.HeldFile, datadir.PeersFile,
-		datadir.OwnKeyFile, datadir.OtherKeysFile, datadir.KeysFile} {
+	for _, name := range []string{datadir.ConfigFile, datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest,
+		datadir.StateFile, datadir.OwnKeyFile} {
 		f, err := os.Open(filepath.Join(dir, name))
 		if err == nil {
 			_ = f.Close() // nothing was written
@@ -32,9 +31,6 @@ func readable(dir string) error {
 			}
 			return refusal.Fail(refusal.Refused, "As root: chown -Rh "+name+" "+refusal.Quote(dir), "%w", err)
 		}
-	}
-	if _, _, err := datadir.Disks(dir); err != nil && !errors.Is(err, fs.ErrPermission) {
-		return refusal.Fail(refusal.Refused, `Correct it. It lists paths of the node's disks, as in ["/dev/sdb", "/dev/sdc"].`, "%w", err)
 	}
 	return nil
 }

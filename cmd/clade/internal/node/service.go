@@ -34,6 +34,7 @@ func (f *nodeFlags) startService(cmd *cobra.Command) error {
 	fmt.Fprintf(out, "the node is running and starts at boot: %s\n", machine.ServiceUnit)
 	if f.token != "" {
 		fmt.Fprintf(out, "\nNow, on each of the other machines:\n\n  %s\n", refusal.Command("join", f.token))
+		printWitnessCommand(out, f.token)
 	} else if len(s.Volumes) == 0 {
 		fmt.Fprintf(out, "\nWhen all machines have joined:\n\n  clade volume create --size 100GiB\n")
 	}

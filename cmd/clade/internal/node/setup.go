@@ -405,7 +405,7 @@ func (f *nodeFlags) joinOptions(cmd *cobra.Command, cfg config.Config) setup.Joi
 		Force: f.force, Destroy: f.destroy, DryRun: f.dryRun, Secret: f.script.secret}
 	opt.Complete = func(c *config.Config, cluster *mesh.Joined) error { return f.completeTransports(cmd, c, cluster) }
 	opt.Replace = f.joins.replace || f.joins.replaceID != 0
-	opt.NoCreate = f.joins.noCreate
+	opt.NoCreate, opt.WitnessDoor = f.joins.noCreate, f.mayListenAnywhere()
 	opt.ReplaceID = raid.NodeID(f.joins.replaceID)
 	return opt
 }
@@ -527,6 +527,7 @@ func (f *nodeFlags) print(cmd *cobra.Command, p *setup.Prepared, done string) er
 		}
 		if p.Token != "" {
 			fmt.Fprintf(w, "then, on the next machine: %s\n", refusal.Command("join", p.Token))
+			printWitnessCommand(w, p.Token)
 		}
 	})
 }
