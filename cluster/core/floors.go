@@ -10,8 +10,8 @@ import (
 
 // floorsEveryNs is how often a node notes the floors of its volumes. It proposes them one period
 // later, so that disks that lose their write cache in a power failure, and images that were taken a
-// moment before that of the Raft log, do not stop a volume. So the period must exceed the 5 s that a
-// cache may lose. Two periods and a step of the in-sync list must stay below the 15 s after which
+// moment before that of the Raft log, do not stop a volume. So the period must exceed the 5 s that
+// a cache may lose. Two periods and a step of the in-sync list must stay below the 15 s after which
 // the manual promises that an image is detected.
 const floorsEveryNs = 6 * second
 

@@ -131,6 +131,7 @@ type box struct {
 
 	divergence []byte // durable
 	logWrites  int
+	logDelayNs int64 // until it learns that a write of its log is durable
 
 	loses func(*wire.PeerMessage) bool // sees what it sends, and says which messages are lost; nil: none
 }
@@ -474,7 +475,12 @@ func (b *box) store(r *Effects) {
 	}
 	if len(r.Raft) > 0 {
 		seq := r.Raft[len(r.Raft)-1].Seq
-		b.input(func(now int64) { b.node.RaftStored(now, seq) })
+		stored := func() { b.input(func(now int64) { b.node.RaftStored(now, seq) }) }
+		if b.logDelayNs > 0 {
+			b.lab.after(b.logDelayNs, stored)
+		} else {
+			stored()
+		}
 	}
 	for _, m := range r.Meta {
 		switch {

@@ -181,13 +181,15 @@ func TestANodeIgnoresAPeerThatHasYetToYield(t *testing.T) {
 	l.boot(2, 3)
 	n1, n2 := l.box(1), l.box(2)
 	n1.loses = func(m *wire.PeerMessage) bool { return m.History != nil && m.History.WantsState }
-	l.boot(1)
+	n1.start(false)
+	l.pass(5 * ms)
 	fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 99}}
 	n1.send(n2, &wire.PeerMessage{Request: fence})
-	l.station(1).put(1, 0, 2)
-	if n2.volumes[volumeAt{2, 1}].Fence() == fence.Epoch {
-		t.Error("the other history has used a disk of n2")
+	l.pass(5 * ms)
+	if n2.volumes[volumeAt{2, 1}].Fence() >= fence.Epoch {
+		t.Fatal("the other history has used a disk of n2")
 	}
+	l.station(1).put(1, 0, 2)
 }
 
 // The images lack less than floors cover, so only n1's disk knows of the lost writes.

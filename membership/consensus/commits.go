@@ -1,12 +1,8 @@
 package consensus
 
 import (
-	"slices"
-
 	"go.etcd.io/raft/v3"
 	"go.etcd.io/raft/v3/raftpb"
-
-	"clade/membership"
 )
 
 // Raft asks for two writes per entry: the entry, and later the commit index. It does not need the
@@ -22,39 +18,37 @@ const commitDelayNs = 7e9
 type delayedCommit struct {
 	hard    *raftpb.Message // a MsgStorageAppend with nothing else; nil: none
 	sinceNs int64
+	urgent  bool // it covers more than floors
 }
 
-// commitsFloorsOnly reports whether a write would only store the commit index of some floors, and
-// need not wait for an earlier write.
-func (g *Group) commitsFloorsOnly(rd *raft.Ready, m *raftpb.Message) bool {
-	committed := rd.CommittedEntries
-	if rd.MustSync || len(g.writes) > 0 || len(committed) == 0 || !raft.IsEmptySnap(m.GetSnapshot()) {
-		return false
-	}
-	other := func(e *raftpb.Entry) bool {
-		return e.GetType() != raftpb.EntryNormal || !membership.IsRaiseFloors(e.GetData())
-	}
-	return committed[len(committed)-1].GetIndex() == m.GetCommit() && !slices.ContainsFunc(committed, other)
-}
-
-// store executes a MsgStorageAppend.
-func (g *Group) store(rd *raft.Ready, m *raftpb.Message) {
-	if g.commitsFloorsOnly(rd, m) {
-		hard := &raftpb.Message{Type: m.Type, Term: m.Term, Vote: m.Vote, Commit: m.Commit}
-		g.delayed = delayedCommit{hard, g.lastNs}
-		g.respond(m)
+// store executes a MsgStorageAppend. mustSync says that it has entries, a term or a vote.
+func (g *Group) store(m *raftpb.Message, mustSync bool) {
+	hasHardState := m.GetTerm() != 0 // Raft sends each one only once
+	if mustSync || !raft.IsEmptySnap(m.GetSnapshot()) {
+		if old := g.queue.delayed.hard; old != nil && !hasHardState {
+			m.Term, m.Vote, m.Commit = old.Term, old.Vote, old.Commit
+		}
+		g.queue.delayed = delayedCommit{}
+		g.write(StorageWrite{Append: m, responses: m.GetResponses()})
 		return
 	}
-	if old := g.delayed.hard; old != nil && m.GetTerm() == 0 { // Raft sends each hard state only once
-		m.Term, m.Vote, m.Commit = old.Term, old.Vote, old.Commit
+	if hasHardState {
+		g.queue.delayed.hard = &raftpb.Message{Type: m.Type, Term: m.Term, Vote: m.Vote, Commit: m.Commit}
+		g.queue.delayed.sinceNs = g.lastNs
 	}
-	g.delayed = delayedCommit{}
-	g.write(StorageWrite{Append: m})
+	if n := len(g.queue.writes); n > 0 { // the responses may acknowledge entries of earlier writes
+		g.queue.writes[n-1].responses = append(g.queue.writes[n-1].responses, m.GetResponses()...)
+		return
+	}
+	g.respond(m.GetResponses())
 }
 
-func (g *Group) storeOverdueCommit(nowNs int64) {
-	if d := g.delayed; d.hard != nil && nowNs-d.sinceNs >= commitDelayNs {
-		g.delayed = delayedCommit{}
+// storeCommitIfDue is called when the entries that have committed are applied.
+func (g *Group) storeCommitIfDue() {
+	d := g.queue.delayed
+	g.queue.delayed.urgent = false
+	if d.hard != nil && (d.urgent || g.lastNs-d.sinceNs >= commitDelayNs) {
+		g.queue.delayed = delayedCommit{}
 		g.write(StorageWrite{Append: d.hard})
 	}
 }

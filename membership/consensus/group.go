@@ -54,14 +54,16 @@ type Observer interface {
 // If a write fails, the node must stop.
 type StorageWrite struct {
 	Seq uint64
-	// Append is a MsgStorageAppend: a snapshot from the leader, entries and hard state; or a MsgSnap
-	// from Replace. It is nil for a local snapshot: then save Snapshot(), and drop the log up to
-	// CompactTo.
+	// Append is a MsgStorageAppend: a snapshot from the leader, entries and hard state; or a
+	// MsgSnap from Replace. It is nil for a local snapshot: then save Snapshot(), and drop the log
+	// up to CompactTo.
 	Append    *raftpb.Message
 	CompactTo uint64
 
 	state *membership.State // a copy
 	meta  *raftpb.SnapshotMetadata
+
+	responses []*raftpb.Message // are delivered when the write is durable
 }
 
 // Snapshot encodes the local snapshot, or returns nil. It is slow with large volumes, so any
@@ -100,9 +102,7 @@ type Group struct {
 	term    uint64 // Raft term of that entry
 	last    uint64 // last index of the log, unstable entries included
 	snap    uint64 // index of our newest snapshot
-	nextSeq uint64
-	writes  []StorageWrite // not yet durable, whether or not Take has returned them
-	taken   int            // how many of writes Take has returned
+	queue   writeQueue
 	out     Effects
 	stop    error
 	log     logger
@@ -114,8 +114,15 @@ type Group struct {
 	lastAtStart uint64 // see Replaying
 
 	votersApplied map[raid.NodeID]uint64 // see VoterApplied
-	replacedAt    uint64                 // the StorageWrite that replaces the log; 0: none
-	delayed       delayedCommit
+}
+
+// writeQueue has what is on its way to the log.
+type writeQueue struct {
+	nextSeq    uint64
+	writes     []StorageWrite // not yet durable, whether or not Take has returned them
+	taken      int            // how many of writes Take has returned
+	delayed    delayedCommit
+	replacedAt uint64 // the StorageWrite that replaces the log; 0: none
 }
 
 // Bootstrap returns the initial snapshot of a cluster's first node: one voter and an empty state.
@@ -258,7 +265,6 @@ func (g *Group) Tick(nowNs int64) {
 	}
 	g.ticks(min(g.slowedTicks(ticks), int64(most)))
 	g.resendSnapshots(nowNs)
-	g.storeOverdueCommit(nowNs)
 	g.pump()
 }
 
@@ -438,7 +444,7 @@ func (g *Group) ProposeConf(k ConfKind, n raid.NodeID) error {
 // Campaign starts an election now, unless the node is already a candidate that has won the
 // pre-vote, or its slow log may be writing a vote.
 func (g *Group) Campaign() {
-	voting := g.election.doublings() > 0 && len(g.writes) > 0
+	voting := g.election.doublings() > 0 && len(g.queue.writes) > 0
 	if g.stop == nil && !voting && g.rn.BasicStatus().RaftState != raft.StateCandidate {
 		_ = g.rn.Campaign() // the only error is that this node may not stand
 		g.pump()
@@ -474,27 +480,24 @@ func (g *Group) Unreachable(n raid.NodeID) {
 
 // Stored says that all StorageWrites up to seq are durable.
 func (g *Group) Stored(seq uint64) {
-	if g.Replacing() && seq >= g.replacedAt {
+	if g.Replacing() && seq >= g.queue.replacedAt {
 		g.stop = membership.ErrYielded
 	}
-	for g.stop == nil && g.taken > 0 && g.writes[0].Seq <= seq {
-		w := g.writes[0]
-		g.writes = g.writes[1:]
-		g.taken--
-		if w.Append == nil {
-			continue
-		}
+	for g.stop == nil && g.queue.taken > 0 && g.queue.writes[0].Seq <= seq {
+		w := g.queue.writes[0]
+		g.queue.writes = g.queue.writes[1:]
+		g.queue.taken--
 		if s := w.Append.GetSnapshot(); !raft.IsEmptySnap(s) {
 			g.restore(s)
 		}
-		g.respond(w.Append)
+		g.respond(w.responses)
 	}
 	g.pump()
 }
 
 // respond delivers the messages that have waited for a MsgStorageAppend.
-func (g *Group) respond(stored *raftpb.Message) {
-	for _, m := range stored.GetResponses() {
+func (g *Group) respond(responses []*raftpb.Message) {
+	for _, m := range responses {
 		if m.GetTo() != uint64(g.opt.Node) {
 			g.out.Messages = append(g.out.Messages, m)
 		} else if err := g.rn.Step(m); err != nil && !errors.Is(err, raft.ErrStepPeerNotFound) {
@@ -506,8 +509,8 @@ func (g *Group) respond(stored *raftpb.Message) {
 // Take returns the effects since the last call.
 func (g *Group) Take() *Effects {
 	out := g.out
-	out.Writes = slices.Clone(g.writes[g.taken:])
-	g.taken = len(g.writes)
+	out.Writes = slices.Clone(g.queue.writes[g.queue.taken:])
+	g.queue.taken = len(g.queue.writes)
 	out.Events = g.log.take()
 	g.out = Effects{}
 	return &out
@@ -525,7 +528,7 @@ func (g *Group) pump() {
 				} else if !raft.IsEmptySnap(m.GetSnapshot()) {
 					g.last = m.GetSnapshot().GetMetadata().GetIndex()
 				}
-				g.store(&rd, m)
+				g.store(m, rd.MustSync)
 			case raftpb.MsgStorageApply:
 				for _, e := range m.GetEntries() {
 					if g.apply(e); g.stop != nil {
@@ -543,6 +546,9 @@ func (g *Group) pump() {
 		}
 		g.snapshotIfDue()
 	}
+	if g.stop == nil {
+		g.storeCommitIfDue()
+	}
 	st := g.rn.BasicStatus()
 	g.countIdle(&st)
 	if st.Lead != raft.None {
@@ -551,9 +557,9 @@ func (g *Group) pump() {
 }
 
 func (g *Group) write(w StorageWrite) {
-	g.nextSeq++
-	w.Seq = g.nextSeq
-	g.writes = append(g.writes, w)
+	g.queue.nextSeq++
+	w.Seq = g.queue.nextSeq
+	g.queue.writes = append(g.queue.writes, w)
 }
 
 // apply executes one committed entry.
@@ -561,6 +567,7 @@ func (g *Group) apply(e *raftpb.Entry) {
 	if e.GetIndex() <= g.applied {
 		return
 	}
+	g.queue.delayed.urgent = g.queue.delayed.urgent || !membership.IsRaiseFloors(e.GetData())
 	switch e.GetType() {
 	case raftpb.EntryNormal:
 		if len(e.GetData()) > 0 {

@@ -19,15 +19,15 @@ import (
 var errReplacing = errors.New("its log is being replaced")
 
 // Replacing reports whether Replace was called.
-func (g *Group) Replacing() bool { return g.replacedAt != 0 }
+func (g *Group) Replacing() bool { return g.queue.replacedAt != 0 }
 
 // AppliedTerm returns the Raft term of the last applied entry.
 func (g *Group) AppliedTerm() uint64 { return g.term }
 
 // TailConflicts reports whether entries that this node has not applied contradict a peer's history,
 // which ends in the given Raft term, and Raft would not remove them. That takes a majority that has
-// forgotten an election, and has used its term again: Raft takes entries with equal terms for equal,
-// and prefers the log with the later term.
+// forgotten an election, and has used its term again: Raft takes entries with equal terms for
+// equal, and prefers the log with the later term.
 func (g *Group) TailConflicts(h membership.History, term uint64) bool {
 	last, err := g.opt.Storage.LastIndex()
 	if err != nil || term == 0 || min(last, h.Last.Index) <= g.applied {
@@ -82,5 +82,5 @@ func (g *Group) Replace(offer *raftpb.Message) {
 	}
 	g.write(StorageWrite{Append: &raftpb.Message{Type: raftpb.MsgSnap.Enum(), Snapshot: offer.GetSnapshot(),
 		Term: &term, Vote: &vote, Commit: new(offer.GetSnapshot().GetMetadata().GetIndex())}})
-	g.stop, g.replacedAt = errReplacing, g.nextSeq
+	g.stop, g.queue.replacedAt = errReplacing, g.queue.nextSeq
 }

@@ -162,6 +162,18 @@ func TestGuardianRestartsAWorkerAsSoonAsThatCanBe(t *testing.T) {
 	}
 }
 
+func TestGuardianRestartsAWorkerThatAsksForIt(t *testing.T) {
+	for exit, want := range map[int]int{ExitRestart: 0, 9: ExitWorkerDied} {
+		dir, _ := newDir(t)
+		script := fmt.Sprintf(`test -e "$0" && exit; touch "$0"; exit %d`, exit)
+		command := []string{"/bin/sh", "-c", script, filepath.Join(dir, "started")}
+		code, err := Guard(Options{Dir: dir, Command: command, Log: slog.New(slog.DiscardHandler)})
+		if err != nil || code != want {
+			t.Errorf("after exit code %d, the guardian ends with %d, %v", exit, code, err)
+		}
+	}
+}
+
 func TestGuardianPassesTheFirstSignalOnAndProvesAnAskedEndAsWell(t *testing.T) {
 	dir, items := newDirWithPeer(t)
 	t.Setenv(workerEnv, "term "+dir)
