@@ -69,12 +69,18 @@ type DiskAttach struct {
 	Gen  uint64      `json:"gen"` // the generation it was planned at
 
 	Label string `json:"label,omitempty"` // its path there; empty: as before; level 2
+
+	// Missing lists disks that their running nodes do not find. They count as detached. Level 16.
+	Missing raid.DiskSet `json:"missing,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
 func (*DiskAttach) CommandType() string { return "disk_attach" }
 
 func (c *DiskAttach) needs() Capability {
+	if len(c.Missing) > 0 {
+		return CapDiskSwap
+	}
 	if c.Label != "" {
 		return CapAttachLabels
 	}
@@ -96,7 +102,7 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 		return void("disk label %q: %w", c.Label, ErrInvalid)
 	}
 	former := s.Node(d.Node)
-	if former != nil && former.Held && d.State != DiskDetached {
+	if former != nil && former.Held && !c.isAway(d) {
 		return void("disk %d is open on node %q, which is up; detach it first: %w", d.ID, former.Name, ErrInUse)
 	}
 	admit := s.CheckDomains
@@ -104,7 +110,7 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 		admit = s.admitFoundDisk
 	}
 	if d.Node != c.Node {
-		if err := admit(d.ID, c.Node); err != nil {
+		if err := admit(d.ID, c.Node); err != nil && !c.swapDisks(s, d.Node) {
 			return Result{Err: err}
 		}
 	}

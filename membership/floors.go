@@ -84,6 +84,9 @@ func (s *State) raiseFloors(owner raid.NodeID, takeover raid.Epoch, raised ...Vo
 		case !ok:
 			floors = slices.Insert(floors, i, f)
 		case f.After(floors[i].Floor):
+			if f.Seq == floors[i].Seq && s.Has(CapWriteTimes) { // a new epoch, or a step after the last write
+				f.AtMs = cmp.Or(floors[i].AtMs, f.AtMs)
+			}
 			floors[i] = f
 		}
 	}

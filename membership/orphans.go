@@ -106,6 +106,9 @@ func (s *State) Orphaned(d raid.DiskID, h *raid.Holding) bool {
 	if h.Vol == 0 { // see Unreadable
 		return len(s.Recoveries.Ancestors) > 0
 	}
+	if s.discardedUnseen(d, h) {
+		return true
+	}
 	v := s.Volume(h.Vol)
 	if v == nil {
 		return s.UnknownVolume(h.Vol) && h.MiB > 0

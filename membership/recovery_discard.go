@@ -12,17 +12,30 @@ type Discard struct {
 	Disks   raid.DiskSet    `json:"disks"`
 	Volumes []raid.VolumeID `json:"volumes"` // sorted
 	Below   raid.Epoch      `json:"below"`   // the recovered cluster uses only later epochs
+
+	// Absent lists the Disks that the recovery has not found. The operator has not seen which
+	// history they hold, so their data is orphaned: it stays until a DiskForget.
+	Absent raid.DiskSet `json:"absent,omitempty"`
 }
 
 // unseenEpochs is more than a history can have used on disks that were not found.
 const unseenEpochs = 1 << 20
 
-// Discarded reports whether a disk that last knew a volume in the given epoch must delete it.
+// Discarded reports whether a disk that last knew a volume in the given epoch must not use it.
 func (s *State) Discarded(d raid.DiskID, vol raid.VolumeID, epoch raid.Epoch) bool {
+	return slices.ContainsFunc(s.Recoveries.Discards, func(x Discard) bool { return x.covers(d, vol, epoch) })
+}
+
+// discardedUnseen reports whether a disk's data was discarded while the disk was absent.
+func (s *State) discardedUnseen(d raid.DiskID, h *raid.Holding) bool {
 	return slices.ContainsFunc(s.Recoveries.Discards, func(x Discard) bool {
-		_, listed := slices.BinarySearch(x.Volumes, vol)
-		return listed && x.Disks.Has(d) && epoch != 0 && epoch < x.Below
+		return x.Absent.Has(d) && x.covers(d, h.Vol, h.Start)
 	})
+}
+
+func (x *Discard) covers(d raid.DiskID, vol raid.VolumeID, epoch raid.Epoch) bool {
+	_, listed := slices.BinarySearch(x.Volumes, vol)
+	return listed && x.Disks.Has(d) && epoch != 0 && epoch < x.Below
 }
 
 // withoutDiscarded returns f as it will be when the disks have deleted their discarded data.
@@ -44,7 +57,11 @@ func (f *Recovery) withoutDiscarded(s *State) *Recovery {
 type Outcome struct {
 	Volume *Volume
 	Loss   Loss
-	Erased raid.DiskSet // its disks that delete their data
+	Erased raid.DiskSet // its disks whose data is not used
+	Absent raid.DiskSet // those of them that were not found, and keep the data as orphaned data
+
+	Kept, Other SideWrites
+	OtherLoss   Loss // what it would lose if the other history were kept instead
 
 	Adopted bool // it continues with the other history's data
 
@@ -58,6 +75,7 @@ const (
 	LossOwnWrites   Loss = "own_writes"   // too few disks have the kept history, so it uses the other
 	LossReplaced    Loss = "replaced"     // likewise, but only the other history has changed it
 	LossOtherVolume Loss = "other_volume" // only the other history has the volume
+	LossUnknown     Loss = "unknown"      // only as OtherLoss: no machine of that history takes part
 )
 
 // reunion makes one cluster of the machines of two histories.
@@ -96,13 +114,16 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 			loss = LossNewer
 		}
 		outcome := Outcome{Volume: v, Loss: loss, Erased: w.Data.Disks().And(disks), SizeBytes: w.SizeBytes()}
-		outcome.Adopted = from == r.other
+		outcome.Adopted, outcome.Absent = from == r.other, r.absent(outcome.Erased)
 		if largest := r.largestSize(v); largest > w.SizeBytes() {
 			outcome.GrownBytes = largest
 		}
 		forgetContents(&w, outcome.Erased, loss == LossData)
 		s.Volumes[i] = &w
 		outcomes = append(outcomes, outcome)
+	}
+	for i := range discards {
+		discards[i].Absent = r.absent(discards[i].Disks)
 	}
 	s.Recoveries.Discards = slices.Concat(s.Recoveries.Discards, discards)
 	for i := range s.Disks { // all of them confirm their pending shards again
@@ -115,6 +136,33 @@ func (r *reunion) decide() (s *State, outcomes []Outcome) {
 	}
 	s.NextVolume = max(s.NextVolume, r.other.state.NextVolume) // so that disks delete those volumes
 	return s, outcomes
+}
+
+// absent returns those of the disks that the recovery has not found.
+func (r *reunion) absent(disks raid.DiskSet) (out raid.DiskSet) {
+	for _, d := range disks {
+		if r.kept.found[d] == nil {
+			out = append(out, d)
+		}
+	}
+	return out
+}
+
+// compare adds to the outcomes what an operator needs in order to choose between the histories.
+func (r *reunion) compare(outcomes []Outcome) {
+	var instead []Outcome
+	if r.other.state.Initialised() {
+		reversed := &reunion{kept: r.other, other: r.kept, keepsRestored: !r.keepsRestored, atFork: r.atFork}
+		_, instead = reversed.decide()
+	}
+	for i := range outcomes {
+		x := &outcomes[i]
+		x.Kept, x.Other = r.compareWrites(x.Volume)
+		x.OtherLoss = LossUnknown
+		if j := slices.IndexFunc(instead, func(y Outcome) bool { return y.Volume.sameAs(x.Volume) }); j >= 0 {
+			x.OtherLoss = instead[j].Loss
+		}
+	}
 }
 
 // choose returns the history whose data a volume continues with. shared says that the restored side

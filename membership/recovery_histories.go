@@ -116,6 +116,7 @@ func KeepHistory(sources []Source, f *Recovery, d *Divergence) (*Chosen, error) 
 	}
 	c := &Chosen{Copy: new(*kept.Copy), Where: kept.Where, Why: "the newest of this machine's history"}
 	c.Copy.State, c.Outcomes = r.decide()
+	r.compare(c.Outcomes)
 	c.Restored = restored
 	return c, nil
 }
@@ -157,10 +158,14 @@ func branchOf(head *Source, sources []Source, f *Recovery, fork uint64) *branch 
 // volume returns this history's row of a volume, or nil. Ids repeat after the fork.
 func (b *branch) volume(v *Volume) *Volume {
 	w := b.state.Volume(v.ID())
-	if w == nil || w.Identity.Serial != v.Identity.Serial || w.CreatedMs != v.CreatedMs {
+	if w == nil || !w.sameAs(v) {
 		return nil
 	}
 	return w
+}
+
+func (v *Volume) sameAs(w *Volume) bool {
+	return v.ID() == w.ID() && v.Identity.Serial == w.Identity.Serial && v.CreatedMs == w.CreatedMs
 }
 
 // holds reports whether the given disks can serve a volume as this history has left it.

@@ -113,6 +113,53 @@ func TestKeepingAHistory(t *testing.T) {
 	}
 }
 
+func TestEitherPreviewShowsWhatBothHistoriesHaveWritten(t *testing.T) {
+	for _, knowsFork := range []bool{true, false} {
+		r := newReunion(t)
+		if !knowsFork {
+			r.atFork = nil
+		}
+		// The images end at batch 12. The original side went on to 15, and the restored one to 576.
+		r.kept.own, r.other.own = raid.DiskSet{1}, raid.DiskSet{2, 3}
+		r.kept.found[1][1].LastSeq = 15
+		r.kept.state.Recoveries.History.Last.WallMs = 500
+		theirs := r.other.state.Volume(1).Data
+		theirs.Epoch, theirs.LastActive, theirs.Hist = 2, 2, []raid.HistRange{{From: 1, To: 1, End: 12}}
+		r.other.found[2][1].LastSeq, r.other.found[3][1].LastSeq = 576, 576
+		r.other.state.Recoveries.Floors = Floors{{1, raid.Floor{Epoch: 2, Steps: 9, Seq: 576, AtMs: 900}}}
+
+		_, outcomes := r.decide()
+		r.compare(outcomes)
+		db := outcomes[0]
+		original, restored := SideWrites{3, true, 500, true}, SideWrites{564, true, 900, false}
+		if db.Kept != original || db.Other != restored || db.OtherLoss != LossOtherWrites {
+			t.Errorf("kept: %+v, other: %+v, which would lose %q", db.Kept, db.Other, db.OtherLoss)
+		}
+		r.kept, r.other, r.keepsRestored = r.other, r.kept, true
+		if kept, other := r.compareWrites(db.Volume); kept != restored || other != original {
+			t.Errorf("from the other side: kept: %+v, other: %+v", kept, other)
+		}
+	}
+}
+
+func TestOnlyFoundDisksAreErased(t *testing.T) {
+	c := newForkedCluster(t)
+	c.logs[2] = nil
+	sources, f := c.found(0)
+	chosen, err := KeepHistory(sources, f, FindDivergence(sources, f))
+	if err != nil {
+		t.Fatal(err)
+	}
+	s, err := Restore(mustRecover(t, chosen.Copy.State, f).Snapshot())
+	if err != nil {
+		t.Fatal(err)
+	}
+	old, rebuilt := &raid.Holding{Vol: 1, Start: 1}, &raid.Holding{Vol: 1, Start: s.Volume(1).Data.Epoch + 1}
+	if s.Orphaned(2, old) || !s.Orphaned(3, old) || s.Orphaned(3, rebuilt) {
+		t.Errorf("%+v", s.Recoveries.Discards)
+	}
+}
+
 func TestUncommittedEntriesAreNoHistory(t *testing.T) {
 	c := newForkedCluster(t)
 	d := FindDivergence(c.found(0))

@@ -29,6 +29,8 @@ func TestMutationsOfHistories(t *testing.T) {
 		"YIELD_ACTIVATE": "TestALostActivationHalts",
 		"YIELD_DECIDED":  "TestTwoHistoriesHaltAllNodes",
 		"FLOOR_OVERDUE":  "TestFloorsThatProveALossAreNotDropped",
+		"COMMIT_ORDER":   "TestAFollowerAcknowledgesNothingWhileItsLogHangs",
+		"KEEP_ABSENT":    "TestADiskThatMissedTheChoiceOfAHistoryKeepsItsData",
 		"FLOOR_COMMIT":   "TestAFloorCostsEachNodeOneWrite",
 	})
 }

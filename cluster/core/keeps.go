@@ -48,6 +48,7 @@ func (t *localDisks) unknownOn(s *membership.State, d raid.DiskID) (out []raid.V
 // (A.3 Shards).
 func (t *localDisks) settle(s *membership.State) {
 	rest := t.odd[:0]
+	var forgotten []strayShards
 	for _, o := range t.odd {
 		mv := s.Volume(o.Vol)
 		switch {
@@ -56,6 +57,10 @@ func (t *localDisks) settle(s *membership.State) {
 			t.deleteOn(o.disk, o.Vol)
 			continue
 		case mv == nil:
+		case s.Discarded(o.disk, o.Vol, o.Start): // it was orphaned until now
+			t.deleteOn(o.disk, o.Vol)
+			forgotten = append(forgotten, o)
+			continue
 		case mv.Data.Member(o.disk) != nil:
 			t.dropOldGrowth(s, mv, &o)
 			continue
@@ -67,6 +72,9 @@ func (t *localDisks) settle(s *membership.State) {
 		rest = append(rest, o)
 	}
 	t.odd = rest
+	for _, o := range forgotten {
+		t.sendShards(s, s.Volume(o.Vol), o.disk)
+	}
 }
 
 // dropOldGrowth makes a disk delete the shards of an earlier growth that are empty, or that an

@@ -106,7 +106,7 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		return
 	}
 	for _, h := range has {
-		if n.State().Discarded(d, h.Vol, h.Start) {
+		if n.State().Discarded(d, h.Vol, h.Start) && !n.State().Orphaned(d, &h) {
 			n.disks.deleteOn(d, h.Vol)
 			continue
 		}

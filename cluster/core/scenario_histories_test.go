@@ -227,6 +227,29 @@ func TestADiskDeletesADiscardedHistoryFirst(t *testing.T) {
 	}
 }
 
+func TestADiskThatMissedTheChoiceOfAHistoryKeepsItsData(t *testing.T) {
+	l := runningLab(t, 1)
+	vol := l.create(1, 1, 0)
+	b, at := l.box(1), volumeAt{1, vol}
+	disk := b.volumes[at]
+	b.node.State().Recoveries.Discards = []membership.Discard{
+		{Disks: raid.DiskSet{1}, Absent: raid.DiskSet{1}, Volumes: []raid.VolumeID{vol}, Below: 5}}
+	b.input(func(now int64) {
+		b.node.DiskState(now, 1, false, nil, "closed")
+		b.node.DiskState(now, 1, true, []raid.Holding{{Vol: vol, Start: 4}}, "opened")
+	})
+	l.commitBarriers(1, 1)
+	l.pass(2 * second)
+	if b.volumes[at] != disk || len(b.node.UnknownOn(1)) != 1 {
+		t.Fatalf("the disk has lost its data, or does not report it: %v", b.node.UnknownOn(1))
+	}
+	l.must(1, &membership.DiskForget{Disk: 1, Gen: b.node.State().Disk(1).AttachGen})
+	l.pass(second)
+	if now := b.volumes[at]; now == disk || now == nil || len(b.node.UnknownOn(1)) > 0 {
+		t.Error("the disk has not replaced its data with empty shards")
+	}
+}
+
 func TestNodesRevertedToBeforeTheUpgradeAreNoticed(t *testing.T) {
 	for _, commands := range []int{0, 60} { // their log ends before the upgrade's index, or after it
 		l := newLab(t, 3)

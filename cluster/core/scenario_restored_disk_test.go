@@ -179,6 +179,8 @@ func TestAFloorCostsEachNodeOneWrite(t *testing.T) {
 	host := l.station(1)
 	host.writeUntilFloor(1, 1)
 	before := l.box(1).node.State().Applied
+	leader, _ := l.box(1).node.group.Leader()
+	l.box(leader%3 + 1).logDelayNs = 20 * ms // it learns of each commit before it has stored the entry
 	for _, b := range l.boxes {
 		b.logWrites = 0
 	}
@@ -191,6 +193,32 @@ func TestAFloorCostsEachNodeOneWrite(t *testing.T) {
 		if applied != before+3 || b.logWrites != 3 || hard.GetCommit() != applied-1 {
 			t.Errorf("node %d: %d writes for entries %d to %d; stored: %v", b.id, b.logWrites, before+1, applied, hard)
 		}
+	}
+}
+
+// The leader's later messages need no write of their own, but their answers must still wait.
+func TestAFollowerAcknowledgesNothingWhileItsLogHangs(t *testing.T) {
+	l := runningLab(t, 3)
+	l.pass(second)
+	leader, _ := l.box(1).node.group.Leader()
+	follower, g := l.box(leader%3+1), l.box(leader).node.group
+	stored := g.Applied()
+	follower.hung = true
+	l.commitBarriers(leader, 1)
+	l.pass(100 * ms)
+	if view := g.View(); view.Member(follower.id).Match != stored {
+		t.Errorf("it has acknowledged entry %d, and stored %d", view.Member(follower.id).Match, stored)
+	}
+}
+
+func TestAFloorKeepsTheTimeOfTheLastWrite(t *testing.T) {
+	m := newImagedMirror(t, false)
+	m.pass(30 * second)
+	written := m.box(3).node.State().Floor(m.vol)
+	m.moveTo(m.vol, 1, 3-m.data().Owner)
+	m.pass(30 * second)
+	if floor := m.box(3).node.State().Floor(m.vol); !floor.After(written) || floor.AtMs != written.AtMs {
+		t.Errorf("the floor has changed from %+v to %+v", written, floor)
 	}
 }
 

@@ -30,7 +30,9 @@ func TestAReturningDiskKeepsAnUnknownGrowth(t *testing.T) {
 	n := l.add(true)
 	n.useDisk(disks.AddRequest{Path: left, Attach: 3})
 	keeps := func(s *report.LocalStatus) bool {
-		return slices.ContainsFunc(s.Notices, func(p report.Problem) bool { return strings.Contains(p.What, "larger version of volume db") })
+		return slices.ContainsFunc(s.Notices, func(p report.Problem) bool {
+			return strings.Contains(p.What, "another version of volume db")
+		})
 	}
 	l.nodes[0].until("status reports the orphaned data, its size and a remedy", func(s *report.LocalStatus) bool {
 		return keeps(s) && s.Disks[2].UsedMiB >= 16 && slices.ContainsFunc(s.Problems, func(p report.Problem) bool {

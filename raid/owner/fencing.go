@@ -531,7 +531,7 @@ func (o *Owner) fencingStep() {
 	o.fence.revealFloor(o.v)
 	if len(o.fence.behind.Minus(wasBehind)) > 0 {
 		o.event(raid.OwnerEvent{Kind: raid.EventBehind, Disks: o.fence.behind,
-			Text: "acknowledged writes are missing on " + o.fence.behind.Text() + ", as after a restore from an image"})
+			Text: "acknowledged writes are missing on " + o.fence.behind.Text() + ", as after a power cut or restore"})
 	}
 	switch {
 	case releaseWhy != "":

@@ -113,7 +113,7 @@ func rewindFlaw(v *raid.Volume, r diskReport) string {
 	case r.rep.Start > v.LastActive || (closed && r.rep.Commit > end):
 		return "has writes that the cluster metadata does not know"
 	case v.Member(r.disk).Restored(r.rep):
-		return "was restored from an older image"
+		return "has lost writes in a restore or a power cut"
 	case list.Places.Moved != v.Moved:
 		return "was dropped before the volume's data was migrated"
 	}

@@ -63,5 +63,5 @@ func (p *Policy) refuseOtherHistory(s *membership.State, d *Disk) {
 		discard = refusal.Command("disk", "replace", row.ID, d.Path, "--force")
 	}
 	p.refuse(d, "to keep its data, stop all nodes, and run on its machine: "+keep+". To discard its data: "+discard,
-		"it was used in another history of this cluster, before or after a restore")
+		"it was used in another history of this cluster, before or after a restore or a power cut")
 }

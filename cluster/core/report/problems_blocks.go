@@ -73,6 +73,6 @@ func (s *Status) differentTimes(key string, v *VolumeStatus) {
 		"If there are none: "+refusal.Command("volume", "delete", v.Address)+
 		", create it again, and restore its data from a backup",
 		"volume %s (%s) is not served: %s older than its other disks, "+
-			"as after restoring copies of machines that were taken one after the other",
+			"as after a power cut in which disks lost their cache, or a restore of images from different times",
 		v.Address, v.Name, areText(v.Behind)).urgent()
 }

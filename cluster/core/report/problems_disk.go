@@ -140,13 +140,13 @@ func (w *View) sharedProblems(s *Status, cut []*DiskStatus) {
 }
 
 // KeptText names volumes of which a disk holds data that the cluster lost track of in clade
-// recover. Only those that still exist have a name: they were larger before.
+// recover. Only those that still exist have a name.
 func (s *Status) KeptText(vols []raid.VolumeID) string {
 	var parts []string
 	unknown := 0
 	for _, id := range vols {
 		if i := slices.IndexFunc(s.Volumes, func(v VolumeStatus) bool { return v.ID == id }); i >= 0 {
-			parts = append(parts, "a larger version of volume "+s.Volumes[i].Name)
+			parts = append(parts, "another version of volume "+s.Volumes[i].Name)
 		} else {
 			unknown++
 		}
@@ -160,8 +160,8 @@ func (s *Status) KeptText(vols []raid.VolumeID) string {
 	return strings.Join(parts, " and of ")
 }
 
-// orphanHolder returns one of the given disks that the volume cannot use because the disk holds a
-// larger version of it, which the cluster lost track of in clade recover; 0: there is none.
+// orphanHolder returns one of the given disks that the volume cannot use because the disk holds
+// another version of it, which the cluster lost track of in clade recover; 0: there is none.
 func (s *Status) orphanHolder(v raid.VolumeID, disks []raid.DiskID) raid.DiskID {
 	for i := range s.Disks {
 		if d := &s.Disks[i]; slices.Contains(disks, d.ID) && slices.Contains(d.Keeps, v) {
@@ -257,7 +257,7 @@ func (s *Status) allUsable(disks []raid.DiskID) bool {
 
 // orphanHolderText says how a volume can use such a disk again.
 func orphanHolderText(d raid.DiskID) string {
-	return fmt.Sprintf("disk %d holds a larger version of the volume, which the cluster lost track of in "+
+	return fmt.Sprintf("disk %d holds another version of the volume, which the cluster lost track of in "+
 		"clade recover; to delete that version and use the disk again: clade disk forget %d", d, d)
 }
 

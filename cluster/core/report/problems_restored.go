@@ -23,6 +23,8 @@ type WentBack struct {
 	// disks lack writes that were acknowledged before then.
 	AtMs       int64      `json:"at_ms,omitempty"`
 	LastActive raid.Epoch `json:"last_active"`
+	// RestoredMs is about the Unix time of the last write to a fork's older data, or 0.
+	RestoredMs int64 `json:"restored_ms,omitempty"`
 }
 
 // Forked reports whether the volume's disks hold two histories.
@@ -48,6 +50,10 @@ func (w *View) wentBack(d *raid.Volume, behind raid.DiskSet, r *wire.VolumeRepor
 	out.Disks = d.InSync().Without(fork.Disk)
 	if m := d.Member(fork.Disk); m != nil {
 		out.AtMs = m.FloorMs
+	}
+	shared, _ := raid.EndOf(d.Hist, fork.Epoch)
+	if floor := w.State.Floor(d.ID); floor.Epoch > fork.Epoch && floor.Seq > shared {
+		out.RestoredMs = floor.AtMs
 	}
 	return out
 }
@@ -75,9 +81,9 @@ func (s *Status) WentBackText(b *WentBack) string {
 	case b.AtMs != 0:
 		state = "an older state than that of about " + blockmap.TimeText(b.AtMs)
 	}
-	text := fmt.Sprintf("%s went back to %s, probably after a restore", s.Located(b.Disks), state)
+	text := fmt.Sprintf("%s went back to %s, %s", s.Located(b.Disks), state, wentBackCauses)
 	if b.Forked() {
-		text += fmt.Sprintf("; that data was served, but %s has newer writes of the original history",
+		text += fmt.Sprintf("; %s has newer writes, but hosts may also have written to the older data since",
 			s.Located(raid.DiskSet{b.Fork.Disk}))
 	}
 	return text

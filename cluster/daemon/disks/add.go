@@ -33,8 +33,9 @@ type AddRequest struct {
 	Replace   uint32 `json:"replace,omitempty"`    // replace this disk, which is lost, or works
 	DryRun    bool   `json:"dry_run,omitempty"`    // only check whether it would be refused
 	// Destroy confirms data on the disk that a cluster may still need, in the words of the refusal.
-	Destroy []string `json:"destroy,omitempty"`
-	Attach  uint32   `json:"attach,omitempty"` // it is this disk, moved: use it with all its data
+	Destroy []string     `json:"destroy,omitempty"`
+	Attach  uint32       `json:"attach,omitempty"`  // it is this disk, moved: use it with all its data
+	Missing raid.DiskSet `json:"missing,omitempty"` // with Attach: see membership.DiskAttach
 	// GiveUp names volumes whose data are lost with that disk.
 	GiveUp []raid.VolumeID `json:"give_up,omitempty"`
 
@@ -114,7 +115,7 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (diskformat.Added, erro
 		return diskformat.Added{}, err
 	}
 	if q.Attach != 0 {
-		return m.attachDisk(ctx, path, raid.DiskID(q.Attach), others)
+		return m.attachDisk(ctx, path, &q, others)
 	}
 	return m.takeNew(ctx, q, others)
 }
@@ -237,7 +238,8 @@ func (m *Manager) useDisk(ctx context.Context, path string) error {
 }
 
 // attachDisk begins to use a disk with all its data: one that was moved to this node's machine, or one of this node's at a new path.
-func (m *Manager) attachDisk(ctx context.Context, path string, d raid.DiskID, others others) (diskformat.Added, error) {
+func (m *Manager) attachDisk(ctx context.Context, path string, q *AddRequest, others others) (diskformat.Added, error) {
+	d := raid.DiskID(q.Attach)
 	out := diskformat.Added{Path: path, Disk: uint32(d)}
 	p, err := diskformat.Probe(path, m.opt.ID.Cluster)
 	if err != nil {
@@ -253,7 +255,7 @@ func (m *Manager) attachDisk(ctx context.Context, path string, d raid.DiskID, ot
 	if err := m.UntilLetGo(ctx, d); err != nil {
 		return out, err
 	}
-	c, mine := membership.DiskAttach{Disk: d, Node: m.opt.ID.Node}, false
+	c, mine := membership.DiskAttach{Disk: d, Node: m.opt.ID.Node, Missing: q.Missing}, false
 	if ierr := m.opt.Inbox.Do(ctx, func() {
 		s := m.opt.Node.State()
 		row := s.Disk(d)

@@ -12,7 +12,8 @@ import (
 	"clade/raid"
 )
 
-const keepAdvice = "on a machine whose data you want to keep, run: clade recover --keep-history"
+const keepAdvice = "to compare what each side has written, run on a machine of either side: " +
+	"clade recover --keep-history --dry-run"
 
 // chooseHistory returns the state to recover from if the cluster has two histories.
 func chooseHistory(sources []membership.Source, f *membership.Recovery, d *membership.Divergence, keep bool) (
@@ -52,18 +53,21 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 	if p.chosen.Restored {
 		p.Keeps = "restored"
 	}
+	p.Sides = sidesOf(d, p.chosen.Restored)
 	p.Notes = append(p.Notes, "settings, hosts, nodes and disks that only the other history has are dropped")
 	if len(p.Missing) > 0 {
-		p.Notes = append(p.Notes, "a missing disk may have either history, so it is erased when it is attached")
+		p.Notes = append(p.Notes, "a missing disk may have either history, so it is not used. If you attach it "+
+			"later, it keeps its data until you run clade disk forget")
 	}
 	p.Notes = slices.Concat(p.Notes, splitGroups(p.state, p.chosen.Outcomes), overcommittedDisks(p.state))
 	for _, x := range p.chosen.Outcomes {
 		if x.Loss == membership.LossOtherVolume {
 			p.Volumes = append(p.Volumes, Volume{ID: x.Volume.ID(), Name: x.Volume.Name, Loss: x.Loss,
-				Found: []raid.DiskID{}, Missing: []raid.DiskID{}, Says: outcomeText(x)})
+				Found: []raid.DiskID{}, Missing: []raid.DiskID{}, Says: outcomeText(x), Sides: volumeSides(x)})
 			continue
 		}
 		v := &p.Volumes[slices.IndexFunc(p.Volumes, func(v Volume) bool { return v.ID == x.Volume.ID() })]
+		v.Sides = volumeSides(x)
 		// The newer writes that erased disks may hold are those of the other history.
 		explained := v.Loss == membership.LossNewer && !p.state.Volume(v.ID).Data.Forked() &&
 			len(raid.DiskSet(v.Missing).Minus(x.Erased)) == 0
@@ -74,10 +78,11 @@ func (p *Plan) addOutcomes(d *membership.Divergence) {
 			v.effects += fmt.Sprintf("; its size returns from %s to %s",
 				humanize.IBytes(x.GrownBytes), humanize.IBytes(x.SizeBytes))
 		}
-		if len(x.Erased) > 0 {
-			v.effects += fmt.Sprintf("; its shards on %s will be erased", x.Erased.Text())
+		erased := x.Erased.Minus(x.Absent)
+		if len(erased) > 0 {
+			v.effects += fmt.Sprintf("; its shards on %s will be erased", erased.Text())
 		}
-		if len(x.Erased) > 0 && v.Loss != membership.LossData {
+		if len(erased) > 0 && v.Loss != membership.LossData {
 			v.effects += " and rebuilt"
 		}
 		v.Says += v.effects

@@ -47,6 +47,28 @@ func TestThePreviewNamesWhatTwoHistoriesDoNotShare(t *testing.T) {
 	}
 }
 
+func TestThePreviewSaysWhatEachSideHasWrittenAndWouldLose(t *testing.T) {
+	t.Parallel()
+	written := membership.SideWrites{Batches: 564, Known: true, LastMs: 1e12}
+	const amount = "564 batches of writes since the histories parted, the last at about 2001-09-09"
+	for _, c := range []struct {
+		kept                membership.SideWrites
+		keptText, otherText string
+	}{
+		{membership.SideWrites{Known: true}, "no writes since", "loses no write that was found"},
+		{membership.SideWrites{Known: true, Batches: 1, LastMs: 1, OrLater: true}, "or later", "discards the writes"},
+		{membership.SideWrites{}, "amount of writes is unknown", "discards the writes"},
+	} {
+		v := Volume{Sides: volumeSides(membership.Outcome{Kept: c.kept, Other: written,
+			Loss: membership.LossOtherWrites, OtherLoss: membership.LossOtherWrites})}
+		kept, other := v.SideText(0), v.SideText(1)
+		if !strings.Contains(kept, c.keptText) || !strings.Contains(kept, "discards the writes of the other side") ||
+			!strings.HasPrefix(other, amount) || !strings.Contains(other, c.otherText) {
+			t.Errorf("%s\n%s", kept, other)
+		}
+	}
+}
+
 func TestANamedDiskIsTheFirstSource(t *testing.T) {
 	t.Parallel()
 	m := &remains{Sources: []remainingState{{Where: "/var/lib/clade"}, {Where: "/dev/sdb"}, {Where: "/dev/sdc"}}}

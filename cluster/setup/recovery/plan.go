@@ -29,6 +29,7 @@ type Plan struct {
 
 	Histories string `json:"histories,omitempty"` // which machines went back; empty: there is one history
 	Keeps     string `json:"keeps,omitempty"`     // of two histories: "original" or "restored"
+	Sides     []Side `json:"sides,omitempty"`     // of two histories; the kept one first
 
 	state  *membership.State
 	chosen *membership.Chosen
@@ -66,6 +67,8 @@ type Volume struct {
 	// Parent is the address of the volume that this clone depends on, if that one or one of its
 	// ancestors loses data. The clone may then lose the blocks that it has inherited.
 	Parent string `json:"damaged_parent,omitempty"`
+
+	Sides []VolumeSide `json:"sides,omitempty"` // in the order of Plan.Sides
 
 	effects string // the end of Says: what keeping one of two histories does to its size and disks
 }

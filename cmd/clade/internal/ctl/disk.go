@@ -310,20 +310,21 @@ func diskAttachCommand(env *commandEnv) *cobra.Command {
 		Short: "Attach a disk of the cluster that has been moved to this machine",
 		Long: `Attach a disk of the cluster that has been moved to this node's machine.
 
-The previous node must have released the disk: that node is down, or the disk was
-detached. PATH is where the disk is now. Omit it if the disk was attached here before,
-or if config.toml names it.`,
+The previous node must have released the disk: that node is down, the disk is missing
+there, or it was detached. PATH is where the disk is now. Omit it if the disk was
+attached here before, or if config.toml names it. If two machines' disks were swapped,
+attach each disk on the machine that has it now.`,
 		Example: "  clade disk attach 3 /dev/sdc",
 		Args:    cli.Args(cobra.RangeArgs(1, 2)),
 		RunE: about(env, findDisk, func(cmd *cobra.Command, args []string, s *report.LocalStatus,
 			d *report.DiskStatus) error {
 			if len(args) == 2 {
-				return attachPath(cmd, env, d, args[1])
+				return attachPath(cmd, env, d, args[1], missingDisks(s))
 			}
 			if !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.UUID == d.UUID && x.State != "absent" }) {
 				return refusal.Fail(refusal.Refused, fmt.Sprintf("Say where it is: clade disk attach %d PATH", d.ID), "this node does not find disk %d", d.ID)
 			}
-			c := &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID]}
+			c := &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID], Missing: missingDisks(s)}
 			if err := env.node.propose(cmd.Context(), c); err != nil {
 				return err
 			}
@@ -333,8 +334,19 @@ or if config.toml names it.`,
 	}
 }
 
+// missingDisks returns the disks that running nodes do not have open, for DiskAttach.Missing.
+func missingDisks(s *report.LocalStatus) (missing raid.DiskSet) {
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if ((d.State == "missing" && !d.Opening) || d.State == "failed") && membership.CapDiskSwap.At(s.FeatureLevel) {
+			missing = missing.With(d.ID)
+		}
+	}
+	return missing
+}
+
 // attachPath attaches a disk whose path may be new to the node.
-func attachPath(cmd *cobra.Command, env *commandEnv, d *report.DiskStatus, path string) error {
+func attachPath(cmd *cobra.Command, env *commandEnv, d *report.DiskStatus, path string, missing raid.DiskSet) error {
 	if strings.Contains(env.node.addr, ",") {
 		return refusal.UsageError("--api lists several nodes: give only the one that has the device")
 	}
@@ -343,7 +355,7 @@ func attachPath(cmd *cobra.Command, env *commandEnv, d *report.DiskStatus, path 
 		return refusal.Fail(refusal.Usage, "", "%w", err)
 	}
 	var r diskformat.Added
-	q := disks.AddRequest{Path: path, Attach: uint32(d.ID)} // the resource API only formats devices
+	q := disks.AddRequest{Path: path, Attach: uint32(d.ID), Missing: missing} // the resource API only formats devices
 	if err := env.node.post(cmd.Context(), lowlevel.PathDisk, q, &r); err != nil {
 		return err
 	}

@@ -96,6 +96,7 @@ var finishBrings = map[int][]string{
 		"fence_clade refuses a host that was never attached",
 		"protection of volumes against deletion: clade volume protect",
 		"the cluster restarts without an operator if system disks lose their last seconds in a power cut",
+		"disks that were swapped between two machines can stay there: clade disk attach",
 	},
 }
 

@@ -306,7 +306,7 @@ func (p *forcePlan) write(w io.Writer, oldData bool) {
 		if oldData && len(p.Rewind) == 0 {
 			fate = ", so its data is of unknown age"
 		}
-		says = append(says, fmt.Sprintf("Disk %d was restored from an older image%s.", d, fate))
+		says = append(says, fmt.Sprintf("Disk %d has lost writes in a restore or a power cut%s.", d, fate))
 	}
 	for _, d := range p.Behind.Minus(p.Restored) {
 		says = append(says, fmt.Sprintf("Disk %d lacks writes%s.", d,

@@ -14,6 +14,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/blockmap"
 )
 
 // The values of clade volume force --keep.
@@ -127,7 +128,8 @@ func (p *sidePlan) write(w io.Writer) {
 	}
 	if b.Forked() && p.Keep != keepOriginal {
 		line("--keep restored continues with the data on %s. It discards what was written between the image and "+
-			"the failure (batches of writes: %d).", s.Located(b.Disks), p.Batches.Original)
+			"the failure (batches of writes: %d%s).", s.Located(b.Disks), p.Batches.Original,
+			lastWriteText(p.Batches.Original, "after", b.AtMs))
 	}
 	switch {
 	case !b.Forked():
@@ -138,7 +140,9 @@ func (p *sidePlan) write(w io.Writer) {
 		line("--keep original is not possible: %s.", p.NoRewind)
 	default:
 		line("--keep original rewinds the volume to the data on %s. It discards what was written since the "+
-			"restore (batches of writes: %d).", s.Located(p.Rewind), p.Batches.Restored)
+			"disks went back (batches of writes: %d%s).", s.Located(p.Rewind), p.Batches.Restored,
+			cmp.Or(lastWriteText(p.Batches.Restored, "at about", b.RestoredMs),
+				lastWriteText(p.Batches.Restored, "after", b.AtMs)))
 	}
 	for _, effect := range p.Effects {
 		line("%s", effect)
@@ -146,6 +150,14 @@ func (p *sidePlan) write(w io.Writer) {
 	if b.Forked() && p.Keep == "" {
 		line("To choose, add one of these flags to: %s", refusal.Command("volume", "force", p.Volume))
 	}
+}
+
+// lastWriteText dates the last of some batches, unless there are none or the time is unknown.
+func lastWriteText(batches raid.Seq, relation string, atMs int64) string {
+	if batches == 0 || atMs == 0 {
+		return ""
+	}
+	return fmt.Sprintf(", the last one %s %s", relation, blockmap.TimeText(atMs))
 }
 
 // awaitSide waits until the volume is served, and says with which data.

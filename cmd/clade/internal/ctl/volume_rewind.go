@@ -78,7 +78,7 @@ func (p *forcePlan) mayUseOldData(v *report.VolumeStatus) error {
 	if mixesShards && len(p.Restored) > 0 {
 		return refusal.Fail(refusal.Refused,
 			fmt.Sprintf("Bring back the missing disks, or first run: clade disk detach %d", p.Restored[0]),
-			"disk %d was restored from an older image, so forcing volume %s would erase its data there",
+			"disk %d has lost writes in a restore or a power cut, so forcing volume %s would erase its data there",
 			p.Restored[0], named(v))
 	}
 	if len(p.Rewind) > 0 || v.Space == nil {

@@ -51,9 +51,9 @@ Stop clade on all old nodes first. Run 'clade recover' on one machine, and 'clad
 recover --with HOST:PORT' on each other machine that has disks of the cluster. The
 first one shows what would be lost, and asks before it changes anything.
 
-If restored machines have given the cluster two histories, start on a machine whose
-data you want to keep, with --keep-history. Then --dry-run also waits for the others.
-If the machine's disks have different histories, the first --disk decides.`,
+If the cluster has two histories, --keep-history keeps that of this machine. With it,
+--dry-run also waits for the others, and shows what each side has written. If the
+machine's disks have different histories, the first --disk decides.`,
 		Example: `  clade recover --dry-run
   clade recover
   clade recover --with 10.0.0.3:7770 --token TOKEN --disk /dev/sdb`,
@@ -223,7 +223,7 @@ func printPlan(w io.Writer, p *recovery.Plan) {
 	}
 	line("Cluster %s, shelf %d. Newest cluster metadata: %s (%s).", p.Name, p.Shelf, newest, p.Newest.Why)
 	if p.Histories != "" {
-		line("Keeping the %s history; %s.", strings.ToUpper(p.Keeps), p.Histories)
+		line("This plan keeps the history of %s; %s.", p.Sides[0].Title(), p.Histories)
 	}
 	for _, m := range p.Machines {
 		line("%s: %s%s.", m.Name, cli.Plural(len(m.Disks), "disk"), map[bool]string{true: " and a data directory"}[m.Log])
@@ -235,17 +235,25 @@ func printPlan(w io.Writer, p *recovery.Plan) {
 	whole := 0
 	for i := range p.Volumes {
 		v := &p.Volumes[i]
-		if len(p.Volumes) > plannedVolumesMax && v.Loss == membership.LossNone && v.Parent == "" {
+		if len(p.Volumes) > plannedVolumesMax && v.Loss == membership.LossNone && v.Parent == "" && !v.SidesDiffer() {
 			whole++
 			continue
 		}
 		line("%s: %s.", v.Title(), v.Says)
+		for j := range v.Sides {
+			side := fmt.Sprintf("  %s: %s.", p.Sides[j].Title(), v.SideText(j))
+			fmt.Fprintln(w, cli.Wrap(side, "    ", cli.Columns))
+		}
 	}
 	if whole > 0 {
 		line("Nothing is lost on %d of the %d volumes.", whole, len(p.Volumes))
 	}
 	for _, n := range p.Notes {
 		line("Note: %s.", n)
+	}
+	if p.Histories != "" {
+		line("To keep the other history instead, run this command on %s, and --with on the other machines.",
+			p.Sides[1].Machine())
 	}
 }
 
