@@ -70,6 +70,19 @@ var specialCases = map[string]func(*drill){
 		must(d.t, d.l.LoseDirectories("n1", "n2", "n3"))
 		d.recover("--state "+file, "n2", "n3")
 	},
+	"After a power cut": func(d *drill) {
+		must(d.t, d.l.TakeImages("n2", "n3"))
+		d.write()
+		time.Sleep(recordedAfter) // for a floor, which no metadata backup has
+		must(d.t, d.l.AwaitCopies(within(d.t, ample)))
+		must(d.t, d.l.Do(FaultPowerLoss, AllNodes))
+		must(d.t, d.l.RestoreImages(SystemDisk, "n2", "n3"))
+		must(d.t, d.l.Do(FaultRestart, "n2"))
+		must(d.t, d.l.Do(FaultRestart, "n3"))
+		d.write()
+		must(d.t, d.l.Do(FaultRestart, "n1"))
+		d.awaitHealthy("n1")
+	},
 	"Restoring a data directory": func(d *drill) { d.restoreNode("n2", d.l.nodeDir("n2")) },
 	"Restoring whole machines":   func(d *drill) { d.restoreNode("n2", d.machineFiles("n2")...) },
 	"Keeping one of two histories": func(d *drill) {
