@@ -254,3 +254,13 @@ func TestMixedReleasesTellOnce(t *testing.T) {
 	w.nodes[0].crash()
 	w.expect(minute, "begin node-1")
 }
+
+func TestAlertsEndWhileADrainedNodeStaysDown(t *testing.T) {
+	w := newWorld(t, 3, Webhook)
+	w.nodes[2].stop()
+	w.expect(2*report.RebootNs, "begin node-3")
+	w.problems = []report.Problem{missingDisk}
+	w.expect(minute, "begin disk-1")
+	w.problems = nil
+	w.expect(hour+minute, "end disk-1")
+}

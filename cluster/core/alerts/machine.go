@@ -140,8 +140,10 @@ func (m *Machine) Step(o *Observation) {
 		return slices.ContainsFunc(s.Problems, func(c report.Problem) bool { return c.Key == p.Cause })
 	})
 	calm := m.calm()
-	m.cluster.observe(o, s.Alerts(), calm, &m.book)
-	m.own.observe(o, own, calm, &m.book)
+	// A node that has just started may briefly lack its disks and links.
+	steady := !calm && o.serving() && o.NowNs-max(m.service.sinceNs, m.service.plannedNs) >= settleNs
+	m.cluster.observe(o, s.Alerts(), calm, steady, &m.book)
+	m.own.observe(o, own, calm, steady, &m.book)
 	if o.decider() == m.self {
 		m.raiseOutage()
 		m.decide(&m.cluster)

@@ -64,7 +64,7 @@ func (s *service) step(o *Observation) (resumed bool) {
 	for i := range o.Status.Nodes {
 		if n := &o.Status.Nodes[i]; n.State != "up" {
 			s.lackedNs = o.NowNs
-			if n.Draining && o.NowNs-s.lastNs < hour {
+			if n.Draining {
 				s.plannedNs = o.NowNs
 			}
 		}

@@ -68,19 +68,19 @@ func (m *Machine) decide(t *tracker) {
 // isOver reports whether the absence of an alert's causes proves that they are gone.
 func (m *Machine) isOver(a *Alert, absentNs int64) bool {
 	o := m.now
-	someDown := slices.ContainsFunc(o.Status.Nodes, func(n report.NodeStatus) bool { return n.State != "up" })
 	switch {
 	case !o.serving() || o.NowNs-m.service.sinceNs < settleNs:
 		return false
 	case m.cluster.problems[report.SiteOffKey] != nil: // the status then has no other problems
 		return false
-	case a.Key == OutageKey:
+	case absentNs >= hour || a.Key == OutageKey:
+		return absentNs >= settleNs
 	case m.earlier(a) >= recurringTimes-1:
-		return absentNs >= hour
-	case a.Notice && someDown, m.cluster.plannedStop(o.NowNs): // that node may be the one that reports it
-		return absentNs >= hour
-	case a.Notice:
-		return absentNs >= settleNs && o.NowNs-m.service.lackedNs >= minute
+		return false
+	}
+	// A node that is away, or has just returned, may be the one that reports the problem.
+	if a.Notice && o.NowNs-m.service.lackedNs < minute {
+		return false
 	}
 	return absentNs >= settleNs && o.NowNs-m.service.plannedNs >= settleNs
 }

@@ -34,7 +34,8 @@ func newTracker(node raid.NodeID) tracker {
 }
 
 // observe takes the present problems. While calm is set, only urgent ones come closer to an alert.
-func (t *tracker) observe(o *Observation, problems []report.Problem, calm bool, book *Book) {
+// Brief faults count only while steady is set.
+func (t *tracker) observe(o *Observation, problems []report.Problem, calm, steady bool, book *Book) {
 	problems = slices.Concat(problems, t.recurring.problems(o.NowNs))
 	roots := report.Roots(problems)
 	next := make(map[string]*tracked, len(problems))
@@ -50,7 +51,7 @@ func (t *tracker) observe(o *Observation, problems []report.Problem, calm bool, 
 			k.dueNs = o.NowNs
 		}
 		k.Problem, k.explained = p, explained
-		k.fault = k.fault || (isFault(&p) && !explained && !calm && o.serving())
+		k.fault = k.fault || (isFault(&p) && !explained && steady)
 		next[p.Key] = k
 	}
 	for key, k := range t.problems {

@@ -170,8 +170,9 @@ func (w *world) reboot(n *node, awayNs int64) {
 	w.run(awayNs)
 	n.start()
 	resync := report.Problem{Key: "volume-1", Alerting: report.Alerting{PatienceNs: hour}}
-	w.problems = append(slices.Clone(before), resync)
+	w.problems = append(slices.Clone(before), resync, report.Problem{Key: report.PathKey(n.id, 0)})
 	w.run(2 * second)
+	w.problems = w.problems[:len(w.problems)-1] // its link has come up
 	n.draining = false
 	w.run(awayNs / 2)
 	w.problems = before
