@@ -195,6 +195,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 // replay reads the journal from the tail. Up to the image's lsn only the records that the image lists count; after it every entry is executed again.
 // It reports whether the journal is damaged (S1).
 func (d *Disk) replay(img *imageState) (damaged bool, err error) {
+	defer d.jrn.startReadAhead()()
 	p := d.jrn.tail
 	var last []entry
 	for {

@@ -46,6 +46,9 @@ type pacing struct {
 	on      bool
 	untilNs int64
 	credit  int64 // bytes that may be released
+	// parkedExcess lasts until a job ends. Otherwise a large record could be released and parked
+	// forever.
+	parkedExcess bool
 
 	readsUntilNs int64 // reads count as queued until then
 
@@ -108,6 +111,7 @@ func (d *Disk) measureGroup(g *group, tookNs int64) {
 func (d *Disk) measureWriteBack(ended bool) {
 	p := &d.vols.pacing
 	done := p.job.look(d.clockNs, ended)
+	p.parkedExcess = p.parkedExcess && !ended
 	if !d.vols.mayPace() {
 		return
 	}
@@ -156,6 +160,12 @@ func (d *Disk) pace() {
 	if !p.on {
 		return
 	}
+	if !p.parkedExcess && !d.vols.budget.stalled && d.releasedBytes() > 2*threshold {
+		p.parkedExcess = true
+		for _, v := range d.vols.active {
+			v.parkExcess(limit / int64(len(d.vols.active)))
+		}
+	}
 	p.credit = min(p.credit, headroom)
 	checkpointLags := j.used() > j.size/2 && d.saved.cp != nil
 	if free := limit - d.releasedBytes(); free > 0 && !checkpointLags {
@@ -176,10 +186,11 @@ func (d *Disk) releasedBytes() int64 {
 }
 
 // pacedCheckpointDue reports whether a recovery would take long, or the journal needs whatever can
-// be freed. Write-back has had about half of the device's time, and a recovery has all of it.
+// be freed. A recovery repeats the write-back since the last complete checkpoint began, and also
+// reads and writes each block's checksum page.
 func (d *Disk) pacedCheckpointDue() bool {
 	p, j := &d.vols.pacing, &d.jrn
-	if p.replayNs > 2*d.vols.budget.limitNs {
+	if p.replayNs > d.vols.budget.limitNs/4 {
 		return true
 	}
 	return p.on && j.crowded() && j.used()-j.distance(j.oldestStart()) >= j.size/16

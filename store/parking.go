@@ -39,7 +39,8 @@ type backlog struct {
 	// disk has caught up, the quota is smaller, and two released blocks earn credit for one.
 	credited  raid.Seq
 	inherited uint64 // bytes that were parked when the stream began; 0: the disk has caught up
-	earned    int    // released blocks that have not been turned into credit
+	earned    int    // eighths of released blocks that have not been turned into credit
+	gentle    bool   // parkExcess has made the backlog, so nine released blocks earn credit for eight
 }
 
 // from returns the records that are in the given state or a later one.
@@ -77,9 +78,32 @@ func (v *volume) inheritBacklog() {
 	}
 }
 
+// parkExcess parks the newest released records again, until about keep bytes are left. A disk
+// accepts many seconds of scattered writes before it notices a cap, and a recovery would have to
+// write them all. Records stay released if some of their blocks may be in place already (S23).
+func (v *volume) parkExcess(keep int64) {
+	released := v.log[:len(v.log)-len(v.from(parked))]
+	first := 0
+	for i, r := range released {
+		if keep -= r.dataBytes(); keep >= 0 || r.touched || len(r.long) > 0 {
+			first = i + 1
+		}
+	}
+	if first == len(released) {
+		return
+	}
+	b := &v.quota.backlog
+	b.credited = v.creditPoint() // the owner keeps the credit that it has got
+	b.gentle = b.gentle || b.inherited == 0
+	for _, r := range released[first:] {
+		r.parking = parked
+		b.inherited += uint64(recordBytes(r.Record))
+	}
+}
+
 // earnCredit counts a record that was just released towards an inherited backlog, and reports
 // whether that has cleared the backlog.
-func (v *volume) earnCredit(r *record) (cleared bool) {
+func (v *volume) earnCredit(r *record, crowded bool) (cleared bool) {
 	b, rest := &v.quota.backlog, v.from(parked)
 	if b.inherited == 0 {
 		return false
@@ -88,12 +112,16 @@ func (v *volume) earnCredit(r *record) (cleared bool) {
 		b.inherited = 0
 		return true
 	}
-	b.earned += len(r.Blocks)
+	cost := 16
+	if b.gentle && !crowded {
+		cost = 9
+	}
+	b.earned += 8 * len(r.Blocks)
 	for _, next := range rest[sort.Search(len(rest), func(i int) bool { return rest[i].Seq > b.credited }):] {
-		if next.Seq > v.logged || b.earned < 2*len(next.Blocks) {
+		if next.Seq > v.logged || b.earned < cost*len(next.Blocks) {
 			break
 		}
-		b.earned -= 2 * len(next.Blocks)
+		b.earned -= cost * len(next.Blocks)
 		b.credited = next.Seq
 	}
 	return false
@@ -170,7 +198,7 @@ func (j *journal) release() {
 		} else {
 			v.quota.backlog.servedNs = b.servedNs + j.vols.pacing.spend(r)
 		}
-		if v.earnCredit(r) {
+		if v.earnCredit(r, j.crowded()) {
 			j.offer(v, v.quota.offered)
 		}
 	}
@@ -179,7 +207,9 @@ func (j *journal) release() {
 // releaseEnded notes that the group in flight is durable.
 func (b *replayBudget) releaseEnded() {
 	for _, r := range b.releasing {
-		r.parking = released
+		if r.parking == releasing { // parkExcess may have parked it again
+			r.parking = released
+		}
 	}
 	b.releasing = nil
 }

@@ -13,6 +13,7 @@ type record struct {
 	durable bool
 	parking parking
 	placing bool      // a job is writing it in place
+	touched bool      // some of its blocks may be in place
 	dead    []bool    // by block: replaced by a later Fill (B: C21); nil: none
 	long    []longRun // the runs that bypassed the journal
 	buffer  raid.Loan // all blocks of a long record; without it, each has its own memory

@@ -93,6 +93,9 @@ func (p *applier) moves(a *applying, v *volume, id blockID) bool {
 	}
 	p.long.pieces -= max(more, 0)
 	a.moves = append(a.moves, m)
+	for _, r := range v.log { // the move may write blocks of any of these
+		r.touched = r.touched || r.parking == released
+	}
 	delete(v.long.targets, at) // from now on blocks are overwritten there
 	return true
 }

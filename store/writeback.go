@@ -120,7 +120,7 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 				return nil, err
 			}
 			n -= len(v.log[k].Blocks)
-			v.log[k].placing = true
+			v.log[k].placing, v.log[k].touched = true, true
 			k++
 		}
 		if k > 0 {

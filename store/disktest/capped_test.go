@@ -137,16 +137,26 @@ func uncommittedRecordsDoNotBlock(t testing.TB) {
 
 func TestACappedDiskRecoversQuickly(t *testing.T) { cappedDiskRecoversQuickly(t) }
 
+// The disk accepts a large backlog before it knows its speed, after each recovery too. Whatever the
+// backlog, a recovery reads the whole journal, and verifies the last 6 s of writes.
 func cappedDiskRecoversQuickly(t testing.TB) {
-	c := newCappedRig(t, 256<<20, 1)
-	c.caps = device.Caps{IOPS: 100}
-	next := scattered()
-	write := func() { c.offer(1, 64, func() uint32 { return next() % (100 * 256 * raid.BlocksPerRegion) }) }
-	c.load(100*time.Second, write)
-	if took := c.timed(c.reopen); took > 50*time.Second {
-		t.Fatalf("recovery takes %v", took)
+	for _, x := range []struct {
+		journalMiB, iops int64
+		blocks           int // of each record
+		limit            time.Duration
+	}{{64, 200, 2, 15 * time.Second}, {256, 400, 64, 15 * time.Second}, {64, 100, 64, 20 * time.Second}} {
+		c := newCappedRig(t, x.journalMiB<<20, 1)
+		c.caps = device.Caps{IOPS: x.iops}
+		next := scattered()
+		write := func() { c.offer(1, x.blocks, func() uint32 { return next() % (100 * 256 * raid.BlocksPerRegion) }) }
+		for _, seconds := range []time.Duration{23, 17, 11, 29} {
+			c.load(seconds*time.Second, write)
+			if took := c.timed(c.reopen); took > x.limit {
+				t.Fatalf("%+v: recovery takes %v", x, took)
+			}
+		}
+		c.verify()
 	}
-	c.verify()
 }
 
 func TestACappedDiskStreams(t *testing.T) { cappedDiskStreams(t) }

@@ -117,6 +117,7 @@ func TestMutations(t *testing.T) {
 		{"PACING", cappedDiskSlowsOwnersDown},
 		{"PACED_EARNS", cappedDiskSlowsOwnersDown},
 		{"PACED_PAGES", cappedDiskSlowsOwnersDown},
+		{"PACED_EXCESS", cappedDiskRecoversQuickly},
 		{"PACED_REPLAY", cappedDiskRecoversQuickly},
 		{"PACED_REMEASURE", cappedDiskRecoversQuickly},
 		{"PACED_QUOTA", cappedDiskKeepsGroupsShort},
