@@ -19,3 +19,9 @@ func OpenRawLossless(cfg Config) (Port, error) { return openRaw(cfg, time.Hour) 
 
 // OnFrame makes the reader of a portable port call do after it has queued a frame.
 func OnFrame(port Port, do func()) { port.(*rawPort).watch(do) }
+
+// HangDriver blocks a port of Open as a call does that waits for the driver.
+func HangDriver(p Port) (release func()) {
+	p.(*socketPort).ctl.Lock()
+	return p.(*socketPort).ctl.Unlock
+}

@@ -37,10 +37,11 @@ type socketPort struct {
 	control int        // descriptor of the control socket; closed under ctl and tx together
 	joins   joins
 	ifindex int
-	ring    func()
-	rcvBuf  int
-	sndBuf  int
 	facts   atomic.Pointer[linkFacts]
+
+	// The holder of ctl may wait for seconds while a card resets. Stats and Pollers must not.
+	ring  atomic.Pointer[func()]
+	sizes atomic.Pointer[Stats] // the part of Stats that needs ctl, as last seen
 
 	rx       sync.Mutex // Receive
 	closedRx bool
@@ -180,11 +181,8 @@ func (p *socketPort) replace(aoeFD, beaconFD int, mapped *mappedRing, facts *lin
 	p.tx.Unlock()
 	p.rx.Unlock()
 	closeAll(oldAoE, oldBeacon)
-	p.rcvBuf, _ = unix.GetsockoptInt(aoeFD, unix.SOL_SOCKET, unix.SO_RCVBUF)
-	p.sndBuf, _ = unix.GetsockoptInt(aoeFD, unix.SOL_SOCKET, unix.SO_SNDBUF)
-	if p.ring != nil {
-		p.ring() // a sleeper still polls the old ones
-	}
+	p.noteSizes()
+	p.wake() // a sleeper still polls the old ones
 	return nil
 }
 
@@ -538,18 +536,28 @@ func socketDrops(fd int) uint64 {
 }
 
 func (p *socketPort) Stats() Stats {
-	p.ctl.Lock()
-	defer p.ctl.Unlock()
-	p.countDrops()
-	s := p.stats()
-	s.RcvBufBytes, s.SndBufBytes = p.rcvBuf, p.sndBuf
-	s.RxQueueFrames = queueFrames(p.rcvBuf, p.MTU()+HeaderBytes)
+	if p.ctl.TryLock() {
+		p.countDrops()
+		p.noteSizes()
+		p.ctl.Unlock()
+	}
+	s, sizes := p.stats(), p.sizes.Load()
+	s.RcvBufBytes, s.SndBufBytes, s.RxQueueFrames = sizes.RcvBufBytes, sizes.SndBufBytes, sizes.RxQueueFrames
+	s.JoinedMACs, s.Mapped, s.Promiscuous = sizes.JoinedMACs, sizes.Mapped, sizes.Promiscuous
+	s.InterfaceIndex = sizes.InterfaceIndex
+	return s
+}
+
+// noteSizes updates p.sizes. Under ctl.
+func (p *socketPort) noteSizes() {
+	s := &Stats{InterfaceIndex: p.ifindex, JoinedMACs: len(p.joins.macs), Promiscuous: p.joins.promiscuous}
+	s.RcvBufBytes, _ = unix.GetsockoptInt(p.aoeFD, unix.SOL_SOCKET, unix.SO_RCVBUF) // 0 after Close
+	s.SndBufBytes, _ = unix.GetsockoptInt(p.aoeFD, unix.SOL_SOCKET, unix.SO_SNDBUF)
+	s.RxQueueFrames = queueFrames(s.RcvBufBytes, p.MTU()+HeaderBytes)
 	if p.mapped != nil {
 		s.RcvBufBytes, s.RxQueueFrames, s.Mapped = len(p.mapped.mem), p.mapped.cells, true
 	}
-	s.JoinedMACs, s.Promiscuous = len(p.joins.macs), p.joins.promiscuous
-	s.InterfaceIndex = p.ifindex
-	return s
+	p.sizes.Store(s)
 }
 
 func (p *socketPort) Close() error {
@@ -570,9 +578,7 @@ func (p *socketPort) Close() error {
 	p.closedRx, p.closedTx = true, true
 	p.tx.Unlock()
 	p.rx.Unlock()
-	if p.ring != nil {
-		p.ring()
-	}
+	p.wake()
 	return nil
 }
 
@@ -589,8 +595,10 @@ func (p *socketPort) readable(fds []int) ([]int, bool) {
 	return fds, false
 }
 
-func (p *socketPort) watch(ring func()) {
-	p.ctl.Lock()
-	defer p.ctl.Unlock()
-	p.ring = ring
+func (p *socketPort) watch(ring func()) { p.ring.Store(&ring) }
+
+func (p *socketPort) wake() {
+	if ring := p.ring.Load(); ring != nil && *ring != nil {
+		(*ring)()
+	}
 }

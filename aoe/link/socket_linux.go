@@ -4,7 +4,6 @@ import (
 	"encoding/binary"
 	"fmt"
 	"os"
-	"runtime"
 	"slices"
 	"syscall"
 	"unsafe"
@@ -207,16 +206,7 @@ func lookUp(fd, ifindex int) (linkFacts, error) {
 // that do not know.
 func carrier(fd int, name string, running bool) bool {
 	value := struct{ cmd, data uint32 }{cmd: unix.ETHTOOL_GLINK}
-	var request struct {
-		name [unix.IFNAMSIZ]byte
-		data unsafe.Pointer
-		_    [24 - unsafe.Sizeof(uintptr(0))]byte // a union of 24 bytes on 64 bits, 16 on 32
-	}
-	copy(request.name[:unix.IFNAMSIZ-1], name)
-	request.data = unsafe.Pointer(&value)
-	_, _, errno := unix.Syscall(unix.SYS_IOCTL, uintptr(fd), unix.SIOCETHTOOL, uintptr(unsafe.Pointer(&request)))
-	runtime.KeepAlive(&value)
-	if errno != 0 {
+	if !ethtool(fd, name, unsafe.Pointer(&value)) {
 		return running
 	}
 	return value.data != 0

@@ -12,7 +12,6 @@ import (
 	"clade/cluster/core/front"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/clock"
-	"clade/membership"
 )
 
 const (
@@ -28,40 +27,38 @@ const (
 
 // path is one path to the SAN. The core's goroutine uses it, except where a comment says that the watch does.
 type path struct {
-	index  int
-	spec   string // the interface as configured
-	port   link.Port
-	clock  link.Clock
-	frames []link.RxFrame
-	next   int // frames[next:have] are received but not yet handed to the node
-	have   int
-	empty  bool // the kernel's queue was seen empty in this turn
-	joined map[aoe.MAC]bool
-	slots  []link.ShelfSlots // for which the port takes requests; nil: it has not been told
-	again  bool              // the interface has refused one of joined: try again
-	all    bool              // switch it to promiscuous mode
-	tx     []link.TxFrame
-	why    string // the last report of the watch
-	known  bool
-	found  link.Port // set by the watch, once: it was opened after the node was made
-	late   bool      // and the core uses it
-	host   *link.OwnHost
+	index    int
+	spec     string // the interface as configured
+	port     link.Port
+	clock    link.Clock
+	frames   []link.RxFrame
+	next     int // frames[next:have] are received but not yet handed to the node
+	have     int
+	empty    bool // the kernel's queue was seen empty in this turn
+	tx       []link.TxFrame
+	reported *State    // by the watch, when its why last changed; nil: not yet
+	found    link.Port // set by the watch, once: it was opened after the node was made
+	late     bool      // and the core uses it
+	host     *link.OwnHost
 
 	backlog     backlog
-	sectorCount atomic.Uint32 // the watch reads it
-	addresses   membership.Addresses
+	sectorCount atomic.Uint32  // the watch reads it
 	dropJump    uint64         // frames dropped because the wall clock had jumped
 	ownDrops    uint64         // dropped beacons and dropJump, as last reported
 	dropped     func(path int) // Options.Dropped
+	speed       linkSpeed      // the watch's
+
+	filters
 }
 
 // State is the watch's report on a path.
 type State struct {
-	Path    int
-	MTU     int
-	Carrier bool
-	MTUOK   bool
-	why     string // empty when all is well
+	Path      int
+	MTU       int
+	Carrier   bool
+	MTUOK     bool
+	SpeedMbit int    // 0: unknown
+	why       string // empty when all is well
 
 	Fault     wire.InterfaceFault
 	Interface string // the interface that has the fault
@@ -81,13 +78,14 @@ func (p *path) look(port link.Port) State {
 		state = port.State()
 	}
 	if state != link.StateUp {
+		p.speed.looks = 0 // it may return with another speed
 		s.why = "no carrier"
 		if ifi, err := net.InterfaceByName(port.Name()); err == nil && ifi.Flags&net.FlagUp == 0 {
 			s.Fault, s.Interface, s.why = wire.InterfaceDisabled, ifi.Name, "the interface is administratively down"
 		}
 		return s
 	}
-	s.MTU, s.Carrier = port.MTU(), true
+	s.MTU, s.Carrier, s.SpeedMbit = port.MTU(), true, p.speed.follow(port)
 	sectors := uint8(p.sectorCount.Load())
 	if need := aoe.MTUFor(sectors); s.MTU < need {
 		s.why = fmt.Sprintf("MTU %d is too small: the cluster's requests of %d sectors need %d; set the MTU of %s and of its switch", s.MTU,
@@ -96,6 +94,25 @@ func (p *path) look(port link.Port) State {
 	}
 	s.MTUOK = true
 	return s
+}
+
+// linkSpeed is the speed that an interface has negotiated.
+type linkSpeed struct {
+	mbit  int
+	looks int
+}
+
+// askSpeedEvery is how many looks pass until the driver is asked again, as some ask their firmware.
+const askSpeedEvery = 25
+
+// follow returns the speed of a port that has a carrier, and fits the port's send buffer to it.
+func (l *linkSpeed) follow(port link.Port) int {
+	if l.looks%askSpeedEvery == 0 {
+		l.mbit = link.SpeedMbit(port.Name())
+		link.FitSendBuffer(port, l.mbit)
+	}
+	l.looks++
+	return l.mbit
 }
 
 // unopened returns the state of a path whose interface could not be opened.
@@ -201,60 +218,21 @@ func (p *path) release() {
 // forget drops the frames that wait to be handed out.
 func (p *path) forget() { p.next, p.have = 0, 0 }
 
-// change joins or leaves a serving MAC. A port that is not open does so when it is opened.
-func (p *path) change(mac aoe.MAC, join bool) error {
-	if p.joined == nil {
-		p.joined = map[aoe.MAC]bool{}
-	}
-	if join {
-		p.joined[mac] = true
-	} else {
-		delete(p.joined, mac)
-	}
-	if p.port == nil {
-		return nil
-	}
-	if !join {
-		return p.port.Leave(mac)
-	}
-	err := p.port.Join(mac)
-	p.again = p.again || err != nil
-	return err
-}
-
-// receiveAll makes the interface receive all frames (promiscuous mode). A port that is not open does so when it is opened.
-func (p *path) receiveAll() error {
-	p.all = true
-	if p.port == nil {
-		return nil
-	}
-	return p.port.ReceiveAll()
-}
-
-// rejoin joins all serving MACs again: an interface may have refused one for lack of memory, and would then not receive the initiators' frames.
-func (p *path) rejoin() error {
-	errs := []error{p.filter(nil)}
-	for mac := range p.joined {
-		errs = append(errs, p.port.Join(mac))
-	}
-	if p.all {
-		errs = append(errs, p.port.ReceiveAll())
-	}
-	err := errors.Join(errs...)
-	p.again = err != nil
-	return err
-}
-
-// open begins to use a port that was opened for this path.
+// open begins to use a port that was opened for this path, before the core loop runs.
 func (p *path) open(port link.Port) error {
-	p.port, p.slots = port, nil
+	p.use(port)
+	return p.applyTo(port)
+}
+
+// use begins to send and receive through a port.
+func (p *path) use(port link.Port) {
+	p.port = port
 	p.backlog.socket = portSocket{port}
 	p.clock.Boottime = clock.NearBootNs
 	if p.frames == nil {
 		p.frames = make([]link.RxFrame, receiveFrames)
 	}
 	p.forget()
-	return p.rejoin()
 }
 
 // send passes the frames in tx to the backlog.

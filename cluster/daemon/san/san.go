@@ -1,7 +1,8 @@
 // Package san connects a node to the SAN. It opens one interface per path, watches it, and reopens
 // it if necessary. It delivers the frames of all paths in the order of their arrival.
 //
-// Start with san.go, which receives frames, and sender.go. path.go manages one interface.
+// Start with san.go, which receives frames, and sender.go. path.go manages one interface, and
+// driver.go keeps its slow calls out of the core loop.
 package san
 
 import (
@@ -9,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"slices"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -48,6 +50,7 @@ type SAN struct {
 	arrived bool             // paths have, or may have, frames
 	deaf    bool             // the poller lacks a port that was opened late
 	sender  sender
+	driver  driverCalls
 	use     atomic.Pointer[hostUse]
 
 	addresses atomic.Pointer[membership.Addresses] // for the watch
@@ -61,7 +64,8 @@ func Open(opt Options) (*SAN, error) {
 	at := membership.Addresses{First: opt.Shelf}
 	s.addresses.Store(&at)
 	for i, port := range opt.Ports {
-		p := &path{index: i, spec: port.Name(), dropped: opt.Dropped, addresses: at}
+		p := &path{index: i, spec: port.Name(), dropped: opt.Dropped}
+		p.wanted.addresses = at
 		if err := p.open(port); err != nil {
 			return s, fmt.Errorf("SAN path %d: %w", i, err)
 		}
@@ -71,8 +75,8 @@ func Open(opt Options) (*SAN, error) {
 		return s, s.newPoller()
 	}
 	for i, spec := range opt.Interfaces {
-		p := &path{index: i, spec: spec, dropped: opt.Dropped, addresses: at,
-			host: &link.OwnHost{Instance: opt.Node}}
+		p := &path{index: i, spec: spec, dropped: opt.Dropped, host: &link.OwnHost{Instance: opt.Node}}
+		p.wanted.addresses = at
 		s.paths = append(s.paths, p)
 		port, err := s.openPort(p)
 		if err == nil {
@@ -179,6 +183,11 @@ func (s *SAN) Change(changes []front.LinkChange) {
 	if len(changes) == 0 {
 		return
 	}
+	changes = slices.Clone(changes) // the next turn reuses them
+	s.driver.run(func() { s.change(changes) })
+}
+
+func (s *SAN) change(changes []front.LinkChange) {
 	s.filter(changes)
 	defer s.filter(nil)
 	for _, c := range changes {
@@ -261,16 +270,16 @@ func (s *SAN) WatchFailovers(put func(any) bool, moved func()) (stop func()) {
 // Report takes what Watch says of a path.
 func (s *SAN) Report(x State) {
 	p := s.paths[x.Path]
-	if p.again {
-		_ = p.rejoin() // already logged
+	if p.again.Swap(false) {
+		s.driver.run(func() { _ = p.rejoin() }) // already logged
 	}
 	if s.deaf {
 		s.Listen()
 	}
-	if p.why == x.why && p.known {
+	if p.reported != nil && p.reported.why == x.why {
 		return
 	}
-	p.why, p.known = x.why, true
+	p.reported = &x
 	if x.why == "" {
 		s.opt.Log.Info("SAN path up", "path", x.Path, "interface", p.spec, "mtu", x.MTU)
 	} else {
@@ -282,9 +291,12 @@ func (s *SAN) Report(x State) {
 func (s *SAN) add(p *path) {
 	s.sender.flush() // the sender uses the paths
 	p.late = true
-	if err := p.open(p.found); err != nil {
-		s.opt.Log.Error("cannot update the MAC filter of a SAN interface", "path", p.index, "err", err)
-	}
+	p.use(p.found)
+	s.driver.run(func() {
+		if err := p.applyTo(p.found); err != nil {
+			s.opt.Log.Error("cannot update the MAC filter of a SAN interface", "path", p.index, "err", err)
+		}
+	})
 	s.Listen()
 }
 
@@ -312,7 +324,10 @@ func (s *SAN) MACs() (out []aoe.MAC) {
 // List describes the paths.
 func (s *SAN) List() (out []report.LocalPath) {
 	for _, p := range s.paths {
-		x := report.LocalPath{Path: p.index, Interface: p.spec, Err: p.why}
+		x := report.LocalPath{Path: p.index, Interface: p.spec}
+		if p.reported != nil {
+			x.Err = p.reported.why
+		}
 		if p.port != nil {
 			x.Device, x.MTU = p.port.Name(), p.port.MTU()
 		}
@@ -362,6 +377,7 @@ func (s *SAN) Problems(cause func(path int) string) (out []report.Problem) {
 func (s *SAN) Close() {
 	s.sender.flush()
 	s.flushBacklogs()
+	s.driver.wait()
 	if p := s.poller.Swap(nil); p != nil {
 		p.Close()
 	}

@@ -15,45 +15,52 @@ import (
 // Follow takes the cluster's shelves.
 func (s *SAN) Follow(at *membership.Addresses) {
 	s.addresses.Store(at)
-	for _, p := range s.paths {
-		p.addresses = *at
-	}
-	s.filter(nil)
+	addresses := *at
+	s.driver.run(func() {
+		for _, p := range s.paths {
+			p.wanted.addresses = addresses
+		}
+		s.filter(nil)
+	})
 }
 
 // filter has the port take the slots of its MACs, and of those that it is about to join. A change of the set costs a system call, so a takeover of
 // many volumes makes one.
-func (p *path) filter(coming []front.LinkChange) error {
+func (f *filters) filter(coming []aoe.MAC) error {
 	var want []link.ShelfSlots
-	for _, shelf := range p.addresses.Watched() {
+	for _, shelf := range f.wanted.addresses.Watched() {
 		want = append(want, link.ShelfSlots{Shelf: shelf})
 	}
 	add := func(mac aoe.MAC) {
-		slot, _ := p.addresses.SlotOf(mac)
+		slot, _ := f.wanted.addresses.SlotOf(mac)
 		want[slot.ShelfIndex()].Slots.Add(slot.Minor())
 	}
-	for mac := range p.joined {
+	for mac := range f.wanted.joined {
 		add(mac)
 	}
-	for _, c := range coming {
-		if c.Path == p.index && c.Join {
-			add(c.MAC)
-		}
+	for _, mac := range coming {
+		add(mac)
 	}
-	if p.port == nil || slices.Equal(p.slots, want) {
+	if f.card == nil || slices.Equal(f.slots, want) {
 		return nil
 	}
-	if err := link.ReceiveShelves(p.port, want); err != nil {
-		p.again = true
+	if err := link.ReceiveShelves(f.card, want); err != nil {
+		f.again.Store(true)
 		return err
 	}
-	p.slots = want
+	f.slots = want
 	return nil
 }
 
-// filter is path.filter for all paths.
-func (s *SAN) filter(coming []front.LinkChange) {
+// filter is filters.filter for all paths.
+func (s *SAN) filter(changes []front.LinkChange) {
 	for _, p := range s.paths {
+		var coming []aoe.MAC
+		for _, c := range changes {
+			if c.Path == p.index && c.Join {
+				coming = append(coming, c.MAC)
+			}
+		}
 		if err := p.filter(coming); err != nil {
 			s.opt.Log.Error("cannot update the slot filter of a SAN interface; retrying", "path", p.index, "err", err)
 		}
