@@ -47,5 +47,5 @@ type DiskHealth struct {
 	Verdict    DiskVerdict `json:",omitempty"`
 	GraceNs    int64       `json:",omitempty"` // how long its load may delay an acknowledgement
 	Probation  bool        `json:",omitempty"` // it was slow or hung, and has yet to show that it is fast
-	Persistent bool        `json:",omitempty"` // it is on probation after being slow or hung for long
+	Persistent bool        `json:",omitempty"` // it was slow or hung for long; this outlasts the probation
 }

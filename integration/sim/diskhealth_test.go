@@ -24,15 +24,16 @@ var (
 
 // A diskScenario is something that happens to the disks or links of a cluster.
 type diskScenario struct {
-	name    string
-	limits  throttle // of all hosts, at first
-	sectors uint64   // of each write
-	seconds int64
-	uneven  bool // there are two more nodes, and two volumes get most of the load
-	hard    bool
-	failing bool
-	limitMs int64        // by which the failure may delay a write; 0: 3 s
-	cluster func(*shape) // may be nil
+	name      string
+	limits    throttle // of all hosts, at first
+	sectors   uint64   // of each write
+	seconds   int64
+	uneven    bool // there are two more nodes, and two volumes get most of the load
+	hard      bool
+	failing   bool
+	limitMs   int64               // by which the failure may delay a write; 0: 3 s
+	cluster   func(*shape)        // may be nil
+	recovered func(ns int64) bool // whether the victim works again; may be nil
 	// step is called every diskStepNs. The victim stores the first volume, but is not its owner.
 	step func(victim *host, ns int64)
 }
@@ -117,6 +118,35 @@ func saturatedRows() (rows []diskRow) {
 	return rows
 }
 
+// recoveringRows has disks that work again after each failure, in volumes that need them.
+func recoveringRows() (rows []diskRow) {
+	for _, s := range []struct {
+		name                      string
+		caps                      device.Caps // while it fails; zero: it completes nothing
+		failsNs, periodNs, rounds int64
+	}{
+		{"stalls", device.Caps{}, 3 * second, 25 * second, 9},
+		{"stalls-long", device.Caps{}, 35 * second, 60 * second, 2},
+		{"slow-spells", device.Caps{IOPS: 1, BytesPerSecond: 4e3}, 35 * second, 60 * second, 2},
+	} {
+		step := func(h *host, ns int64) {
+			switch queue := &h.disks[0].gate.queue; {
+			case ns%s.periodNs == second+s.failsNs:
+				queue.caps = fastSSD.disks
+			case ns%s.periodNs != second:
+			case s.caps == device.Caps{}:
+				queue.enqueue(h.w.sched.nowNs, s.failsNs)
+			default:
+				queue.caps = s.caps
+			}
+		}
+		rows = append(rows, diskRow{diskScenario{name: s.name, limits: fastSSD, sectors: 8, failing: true,
+			seconds: s.rounds * s.periodNs / second, step: step,
+			recovered: func(ns int64) bool { return ns%s.periodNs >= second+s.failsNs }}, "idle", 2, 1, 1})
+	}
+	return rows
+}
+
 // A diskRow is a scenario on one kind of cluster.
 type diskRow struct {
 	diskScenario
@@ -146,6 +176,7 @@ type diskOutcome struct {
 	longestMs      int64 // of all writes
 	healthyMs      int64 // likewise, under a full load before the failure
 	againMs        int64 // of the writes that began after their volume had dropped the victim
+	exposedMs      int64 // the longest time for which a volume has lacked the recovered victim
 	drops          int
 	suspensions    int
 	healthyDropped bool
@@ -206,10 +237,13 @@ func (r diskRow) measure(w *world) (out diskOutcome) {
 	})]
 	c, before := w.clients[0], w.stats
 	beganNs, droppedNs := map[*initiator.Op]int64{}, map[*session]int64{}
-	outstanding := 0
+	outstanding, failedNs := 0, int64(0)
 	for ns := diskStepNs; ns < r.seconds*second; ns += diskStepNs {
 		if r.step != nil {
 			r.step(victim, ns)
+		}
+		if r.recovered == nil || !r.recovered(ns) {
+			failedNs = ns
 		}
 		if r.load == "full" && ns == healthyNs {
 			out.healthyMs = out.longestMs
@@ -223,6 +257,9 @@ func (r diskRow) measure(w *world) (out diskOutcome) {
 		state := w.newestState()
 		for _, s := range c.sessions {
 			for _, m := range state.Slot(s.vol.slot).Data.Members {
+				if !m.InSync {
+					out.exposedMs = max(out.exposedMs, (ns-failedNs)/ms)
+				}
 				if !m.InSync && (!r.failing || m.Disk != victim.disks[0].id) {
 					out.healthyDropped = true
 				} else if !m.InSync && droppedNs[s] == 0 {
@@ -254,6 +291,12 @@ func (r diskRow) check(t *testing.T, seed uint64) {
 	if out.healthyDropped || out.suspensions > 0 || out.writes == 0 {
 		t.Error("a healthy disk was dropped, or a volume has stopped")
 	}
+	if r.recovered != nil {
+		if out.exposedMs > 20_000 || out.drops == 0 {
+			t.Error("the recovered disk has stayed out for too long, or was never dropped")
+		}
+		out.againMs = 0 // it is back in use when it fails again
+	}
 	if r.failing && (out.longestMs > out.healthyMs+cmp.Or(r.limitMs, 3000) || out.againMs > 2*out.healthyMs+500) {
 		t.Error("the failing disk has delayed writes for too long")
 	}
@@ -274,6 +317,14 @@ func TestFailingDisksBesideSaturatedOnes(t *testing.T) {
 	for _, r := range saturatedRows() {
 		usual := slices.Contains([]string{"slows-64KiB", "write-back-slows", "reads-slow"}, r.name)
 		if *diskTable || (usual && !testing.Short()) {
+			t.Run(r.name, func(t *testing.T) { r.check(t, 0) })
+		}
+	}
+}
+
+func TestFailingDisksThatRecover(t *testing.T) {
+	for _, r := range recoveringRows() {
+		if *diskTable || r.name == "stalls" {
 			t.Run(r.name, func(t *testing.T) { r.check(t, 0) })
 		}
 	}

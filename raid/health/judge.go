@@ -40,16 +40,19 @@ const (
 
 	verdictNs    = second      // until a disk is slow or hung
 	persistentNs = 30 * second // until volumes with spare redundancy stop using it
-	// persistentFactor lengthens the probation of such a disk.
-	persistentFactor = 12
-	forgivenNs       = 3600 * second // until the next probation is short again
+	// probationNs is how long a disk must be fast before any volume takes it back. It does not
+	// grow, because a volume may have no redundancy meanwhile.
+	probationNs = 5 * second
+	forgivenNs  = 3600 * second // until the next exclusion is short again
 
 	speedLifeNs = 5 * second // an idle disk's speed is unknown after this
 	probeNs     = 250 * ms
 	pauseNs     = 500 * ms // between two steps: the process was paused, not the disk
 )
 
-var probations = backoff.New(5*second, 80*second)
+// exclusions are the times for which a disk must be fast until it no longer counts as persistently
+// slow. Only volumes with spare redundancy wait that long.
+var exclusions = backoff.New(60*second, 960*second)
 
 // Reference returns the speed to expect of a disk, given those of its peers; zero if there are
 // none. It is that of the second slowest. The slowest may be failing too, and the faster ones may
@@ -81,10 +84,14 @@ type Judge struct {
 
 	blockedNs   int64
 	lateNs      int64 // rises while writes are late, and falls while they are not
-	failingNs   int64 // how long it has been slow or hung since its probation began
+	failingNs   int64 // how long it has been slow or hung since it became suspect
 	failedNs    int64 // when it last was
-	probationNs int64
+	exclusionNs int64
+	stalls      stallLog
 }
+
+// Suspect reports whether some volumes may still refuse the disk, so that it gets only probes.
+func (j *Judge) Suspect() bool { return j.Probation || j.Persistent }
 
 // Step updates the verdict, several times a second. It reports whether the disk should make an
 // empty journal write, because volumes may not give it any.
@@ -107,7 +114,7 @@ func (j *Judge) Step(nowNs int64, s Sample, peers raid.DiskSpeed) (probe bool) {
 	j.extendGrace(&s, peers)
 	j.decide(&s, peers, elapsedNs)
 	j.followProbation(elapsedNs)
-	if (j.lateNs == 0 && !j.Probation) || s.InFlight.Count > 0 || nowNs-max(j.probedNs, j.lastNs) < probeNs {
+	if (j.lateNs == 0 && !j.Suspect()) || s.InFlight.Count > 0 || nowNs-max(j.probedNs, j.lastNs) < probeNs {
 		return false
 	}
 	j.probedNs = nowNs
@@ -140,14 +147,14 @@ func (j *Judge) measure(s *Sample) {
 // late reports whether writes have taken longer than load can explain. A cloud disk is fast until
 // it reaches its cap, so the comparison with less busy peers is not enough.
 func (j *Judge) late(w *Writes, peers raid.DiskSpeed) bool {
-	compared := peers.WriteNs > 0 || j.Probation
+	compared := peers.WriteNs > 0 || j.Suspect()
 	noticeable := w.meanNs() >= min(max(bestFactor*j.BestNs, lateMinNs), lateMaxNs)
 	factor := int64(slowFactor)
 	if j.hardDisk {
 		factor = hardSlowFactor
 	}
 	// Peers may stall too. But their long writes do not excuse a disk that only gets probes.
-	unusual := w.meanNs() > SlackFactor*peers.WriteNs || (j.Probation && peers.ServiceNs < serviceMaxNs)
+	unusual := w.meanNs() > SlackFactor*peers.WriteNs || (j.Suspect() && peers.ServiceNs < serviceMaxNs)
 	outlier := w.serviceNs() > factor*peers.ServiceNs && unusual
 	throttled := w.Ns <= w.throttledNs()
 	return compared && noticeable && outlier && !throttled
@@ -186,25 +193,27 @@ func (j *Judge) decide(s *Sample, peers raid.DiskSpeed, elapsedNs int64) {
 }
 
 func (j *Judge) followProbation(elapsedNs int64) {
+	fastForNs := j.nowNs - j.failedNs
 	if j.Verdict == raid.DiskWorking {
-		neededNs := j.probationNs
-		if j.Persistent {
-			neededNs *= persistentFactor
-		}
-		j.Probation = j.Probation && j.nowNs-j.failedNs < neededNs
-		j.Persistent = j.Persistent && j.Probation
+		j.Probation = j.Probation && fastForNs < probationNs
+		j.Persistent = j.Persistent && fastForNs < j.exclusionNs
 		return
 	}
-	if j.nowNs-j.failedNs > forgivenNs {
-		j.probationNs = 0
+	if fastForNs > forgivenNs {
+		j.exclusionNs = 0
 	}
-	if !j.Probation {
-		j.Probation = true
-		j.probationNs = probations.Next(j.probationNs)
+	if !j.Probation || fastForNs > verdictNs { // the verdict may flicker during one stall
+		j.stalls.add(j.nowNs)
+	}
+	if !j.Suspect() {
 		j.failingNs = 0
 	}
+	j.Probation = true
 	j.GraceNs = 0
 	j.failedNs = j.nowNs
 	j.failingNs += elapsedNs
-	j.Persistent = j.failingNs >= persistentNs
+	if j.failingNs >= persistentNs && !j.Persistent {
+		j.Persistent = true
+		j.exclusionNs = exclusions.Next(j.exclusionNs)
+	}
 }

@@ -95,17 +95,41 @@ func TestAFastJournalDoesNotExcuseASlowQueue(t *testing.T) {
 	}
 }
 
-func TestProbationGrowsWithEachFailure(t *testing.T) {
+func TestOnlyTheExclusionOfAPersistentlySlowDiskGrows(t *testing.T) {
 	var r rig
-	for _, c := range []struct{ slow, probation int64 }{{32, 60}, {3, 10}, {3, 20}} {
+	for i, c := range []struct{ slow, excluded int64 }{{32, 60}, {3, 0}, {3, 0}, {3, 0}, {32, 120}} {
 		r.run(c.slow*second, 60*ms, small, fastPeers)
-		r.run(c.probation*second, ms, small, fastPeers)
-		if !r.Probation || r.Persistent != (c.slow > 30) {
-			t.Errorf("%+v: before the end: %+v", c, r.DiskHealth)
+		if r.run(probationNs, ms, small, fastPeers); !r.Probation || r.Stalls() != i+1 {
+			t.Errorf("%+v: before the probation's end: %+v, %d stalls", c, r.DiskHealth, r.Stalls())
 		}
-		if r.run(2*second, ms, small, fastPeers); r.Probation || r.Persistent {
-			t.Errorf("%+v: after the end: %+v", c, r.DiskHealth)
+		if r.run(2*second, ms, small, fastPeers); r.Probation || r.Persistent != (c.excluded > 0) {
+			t.Errorf("%+v: after the probation: %+v", c, r.DiskHealth)
 		}
+		if c.excluded == 0 {
+			continue
+		}
+		if probes := r.repeat((c.excluded-7)*second, Sample{}); !r.Persistent || probes == 0 {
+			t.Errorf("%+v: before the exclusion's end: %+v, %d probes", c, r.DiskHealth, probes)
+		}
+		if r.run(2*second, ms, small, fastPeers); r.Suspect() {
+			t.Errorf("%+v: after the exclusion: %+v", c, r.DiskHealth)
+		}
+	}
+}
+
+func TestStallsAreCountedForADay(t *testing.T) {
+	var l stallLog
+	for hour := range int64(30) {
+		l.add(hour * 3600 * second)
+	}
+	if got := l.count(29 * 3600 * second); got != 24 || l.count(29*3600*second+StallsNs) != 0 {
+		t.Errorf("%d stalls", got)
+	}
+	for range 2 * stallsMax {
+		l.add(30 * 3600 * second)
+	}
+	if len(l) != stallsMax {
+		t.Errorf("%d stalls are kept", len(l))
 	}
 }
 
@@ -197,14 +221,14 @@ func TestAProbationDoesNotEndForLackOfPeers(t *testing.T) {
 	}
 }
 
-func TestAProbationIsShortAgainAfterAnHour(t *testing.T) {
+func TestAnExclusionIsShortAgainAfterAnHour(t *testing.T) {
 	var r rig
 	for failure := range 2 {
-		r.run(3*second, 60*ms, small, fastPeers)
-		began := r.Probation
-		r.run(7*second, ms, small, fastPeers)
-		if !began || r.Probation {
-			t.Errorf("failure %d: the probation began: %v, and lasts: %v", failure, began, r.Probation)
+		r.run(32*second, 60*ms, small, fastPeers)
+		began := r.Persistent
+		r.run(62*second, ms, small, fastPeers)
+		if !began || r.Persistent {
+			t.Errorf("failure %d: the exclusion began: %v, and lasts: %v", failure, began, r.Persistent)
 		}
 		r.clockNs += forgivenNs
 	}

@@ -24,7 +24,9 @@ const ( // in order of severity: from dropGap on, requests in flight will not be
 const (
 	backoffSlowMaxNs  = 300 * second
 	backoffOtherMaxNs = 5 * second
-	steadyNs          = 60 * second // after so long in sync, earlier failures are forgotten
+	// backoffExposedNs limits the wait of a volume that has no redundancy without the disk.
+	backoffExposedNs = 10 * second
+	steadyNs         = 60 * second // after so long in sync, earlier failures are forgotten
 )
 
 // overdueNs returns for how long a connected disk has owed an answer.
@@ -95,7 +97,8 @@ func (a *absence) backOff(nowNs, firstNs, limit int64) {
 		a.backoffNs = max(a.backoffNs, backoff.New(firstNs, limit).Next(a.backoffNs))
 	}
 	a.inSyncNs = 0
-	a.rejoinNs = nowNs + a.backoffNs
+	a.rejoinNs = nowNs + min(a.backoffNs, backoffExposedNs)
+	a.unwantedNs = nowNs + a.backoffNs
 }
 
 // steady reports whether a disk that was dropped has been in sync for long since.

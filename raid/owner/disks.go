@@ -83,14 +83,15 @@ type part struct {
 
 // absence says why a disk has to leave W, what it misses from then on, and when it may join again.
 type absence struct {
-	drop      dropReason
-	dropText  string
-	missed    *missed // blocks that the disk lacks since it was dropped; nil: unknown
-	rejoinNs  int64   // the disk is not taken back before
-	backoffNs int64
-	tooSlow   bool   // it last left because it held up writes
-	inSyncNs  int64  // since when the disk is in-sync again
-	inSyncVer uint64 // version of the volume with which InSync was last proposed for it
+	drop       dropReason
+	dropText   string
+	missed     *missed // blocks that the disk lacks since it was dropped; nil: unknown
+	rejoinNs   int64   // the disk is not taken back before
+	unwantedNs int64   // nor before this time, if the volume has redundancy without it
+	backoffNs  int64
+	tooSlow    bool   // it last left because it held up writes
+	inSyncNs   int64  // since when the disk is in-sync again
+	inSyncVer  uint64 // version of the volume with which InSync was last proposed for it
 }
 
 // sentRecord is a record that the disk has yet to acknowledge. It is sent again on a new stream.

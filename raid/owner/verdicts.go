@@ -97,21 +97,26 @@ func (o *Owner) delaysWrites(x *disk) bool {
 
 // avoids reports whether x is persistently slow, and the volume has redundancy even without it.
 func (o *Owner) avoids(x *disk) bool {
-	if !x.health(o.now).Persistent {
-		return false
-	}
+	return x.health(o.now).Persistent && o.redundantWithout(x)
+}
+
+// redundantWithout reports whether the volume could lose any other disk while it lacks x.
+func (o *Owner) redundantWithout(x *disk) bool {
 	rest := o.workingDisks(x)
 	needed := func(d raid.DiskID) bool { return !o.v.EveryExtentKeeps(rest.Without(d)) }
 	return len(rest) > 0 && !slices.ContainsFunc(rest, needed)
 }
 
-// barred reports whether x may not rejoin yet. A suspended volume takes any disk.
+// barred reports whether x may not rejoin yet. Long back-offs spare hosts short pauses, which is
+// worth less than redundancy: only a volume that has some left observes them. A suspended volume
+// takes any disk.
 func (o *Owner) barred(x *disk) bool {
 	h := x.health(o.now)
 	// A persistently slow disk may never pass its probation, and is better than no redundancy.
 	tolerable := h.Persistent && h.Verdict != raid.DiskHung && !x.away.tooSlow
 	unproven := h.Probation && !tolerable
-	return o.suspendedNs == 0 && (unproven || o.avoids(x))
+	backsOff := o.now < x.away.unwantedNs && o.redundantWithout(x)
+	return o.suspendedNs == 0 && (unproven || backsOff || o.avoids(x))
 }
 
 // dropSlowDisk drops a disk that has held up writes, until it has shown that it is fast.

@@ -145,3 +145,25 @@ func TestWhichDiskOnProbationMayRejoin(t *testing.T) {
 		"no other disk works":     {func() { c.disks[0].link.up, c.disks[1].link.up = false, false }, true},
 	})
 }
+
+func TestABackOffIsShortWhileAVolumeHasNoRedundancy(t *testing.T) {
+	var c verdictCase
+	setup := func() {
+		c.x.inSync, c.x.inW = false, false
+		for range 20 {
+			c.x.away.backOff(c.now, 200*ms, backoffSlowMaxNs)
+		}
+		c.now += backoffExposedNs
+	}
+	spare := func() { c.v.Layout.K, c.v.Layout.M = 1, 2 }
+	mayRejoin := func() bool { return c.now >= c.x.away.rejoinNs && !c.barred(c.x) }
+	checkVerdicts(t, &c, setup, mayRejoin, verdictRows[bool]{
+		"no redundancy":           {want: true},
+		"too early":               {func() { c.now-- }, false},
+		"on probation":            {func() { c.verdict(3).Probation = true }, false},
+		"it was slow for long":    {func() { c.verdict(3).Persistent, c.x.away.tooSlow = true, true }, true},
+		"spare redundancy":        {spare, false},
+		"the back-off is over":    {func() { spare(); c.now += backoffSlowMaxNs }, true},
+		"another disk has failed": {func() { spare(); c.disks[0].link.up = false }, true},
+	})
+}
