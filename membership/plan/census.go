@@ -22,7 +22,7 @@ type census struct {
 }
 
 // takeCensus updates the census, and forgets what is no longer needed about each volume.
-func (p *Planner) takeCensus(s *membership.State) {
+func (p *Planner) takeCensus(s *membership.State, nowNs int64) {
 	if p.census.state == s && p.census.applied == s.Applied {
 		return
 	}
@@ -33,7 +33,10 @@ func (p *Planner) takeCensus(s *membership.State) {
 		lives := s.OwnerLives(v.Data)
 		if lives {
 			c.owned[v.Data.Owner]++
-			c.onSAN[v.Data.Owner] += boolRank(configured.neededBy(v)&AoE != 0)
+		}
+		if lives && configured.neededBy(v)&AoE != 0 {
+			c.onSAN[v.Data.Owner]++
+			p.changes.note(v.Data, nowNs)
 		}
 		if configured&NVMe != 0 && v.Access.UsesNVMe() {
 			c.overNVMe = append(c.overNVMe, v)
@@ -51,6 +54,7 @@ func (p *Planner) takeCensus(s *membership.State) {
 		return s.Volume(id) == nil || !hasStaleDisk(s.Volume(id))
 	})
 	forgetDeleted(s, p.holds)
+	forgetDeleted(s, p.changes)
 	forgetDeleted(s, p.tries)
 	forgetDeleted(s, p.unreached)
 	for _, d := range []doubts{p.doubts, p.cutOff, p.guesses} {

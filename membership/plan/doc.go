@@ -10,7 +10,8 @@
 //
 //   - Owners: failover.go and handoff.go, with reachability.go and slownodes.go as evidence.
 //     transports.go and controllers.go say which nodes a volume's hosts can use.
-//     waves.go limits how many volumes a drain or a takeover moves simultaneously.
+//     waves.go limits how many volumes a drain or a takeover moves simultaneously, and flaps.go how
+//     often each one moves.
 //   - Quorum: voters.go.
 //   - Data: schedule.go plans all migrations to the end; rebalance.go, layout.go, parity.go,
 //     domains.go and headroom.go each add one concern. migrations.go turns the schedule into

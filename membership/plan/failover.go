@@ -180,7 +180,8 @@ func (p *Planner) noteFailure(v *membership.Volume, nowNs int64) {
 
 // candidate returns the node that should own v, or nil if none can now. It serves as many hosts
 // as possible. Then the last choices are draining nodes, nodes that AoE initiators cannot reach,
-// nodes that have just failed, and weak nodes. Nodes that have failed must back off first.
+// nodes that have just failed, and nodes that are weak or on hold. Nodes that have failed must back
+// off first.
 func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume,
 	owned map[raid.NodeID]int, nowNs int64) *membership.Node {
 	var best *membership.Node
@@ -197,7 +198,7 @@ func (p *Planner) candidate(s *membership.State, h *Health, v *membership.Volume
 		}
 		deaf := needed&AoE != 0 && (p.lostAt(v.Data.ID, n.ID, nowNs) || sanOf(h, n.ID, nowNs).notDead == 0)
 		rank := [9]int{0, boolRank(n.Draining), boolRank(n.ID != h.successor(v)), boolRank(deaf), 0,
-			boolRank(p.weak.shuns(n.ID, nowNs)),
+			boolRank(p.shuns(n.ID, nowNs)),
 			elsewhere(n, s.Node(v.Data.Owner)), owned[n.ID], ownedOnMachine(membership.Machines(s.Nodes), n, owned)}
 		rank[0] = -h.coverage(v, needed, n).size()
 		if t != nil {

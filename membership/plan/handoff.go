@@ -228,9 +228,18 @@ func (p *Planner) moreDisks(s *membership.State, h *Health, v *membership.Volume
 func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume,
 	o *membership.Node, owned map[raid.NodeID]int, nowNs int64) (*membership.Node, string) {
 	own := sanOf(h, o.ID, nowNs)
-	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
+	if p.changes.recent(v.ID(), nowNs) >= macMovesMax && !cutOffFromHosts(h, v.ID(), o.ID, nowNs) {
+		return nil, ""
+	}
+	better := func(n *membership.Node) bool {
 		return !n.Draining && !p.lostAt(v.Data.ID, n.ID, nowNs) && more(sanOf(h, n.ID, nowNs), own)
+	}
+	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
+		return better(n) && !p.links.onHold(n.ID, nowNs)
 	})
+	if n == nil {
+		n = best(s, h, v, o, owned, nowNs, better)
+	}
 	if n == nil && own.notDead == 0 { // any node that hosts might reach is better
 		n = best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 			it := sanOf(h, n.ID, nowNs)
@@ -244,6 +253,9 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 	oh := h.node(o.ID) // an owner that has never reported cannot object
 	if oh != nil && !p.sure(v.Data.ID, oh, own, h.lags(s, oh, nowNs), nowNs) {
 		return nil, ""
+	}
+	if oh != nil && len(oh.Paths) > 0 && settled(oh, nowNs) { // a new process has yet to hear the SAN
+		p.links.of(o.ID).fail(nowNs)
 	}
 	return n, "that node has more working SAN paths"
 }
@@ -295,7 +307,7 @@ func (p *Planner) offDraining(s *membership.State, h *Health, v *membership.Volu
 	may := func(n *membership.Node) bool {
 		return !n.Draining && (!needsSAN(s, v) || !cutOffBeside(h, n.ID, o.ID, nowNs))
 	}
-	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return may(n) && !p.weak.shuns(n.ID, nowNs) })
+	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool { return may(n) && !p.shuns(n.ID, nowNs) })
 	if n == nil {
 		n = best(s, h, v, o, owned, nowNs, may)
 	}
@@ -310,6 +322,9 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 	if v.Placed == o.ID || beingSalvaged(v) || nowNs-h.LeadNs < handoffHoldMinNs || p.awaitsResync(v, nowNs) {
 		return nil, ""
 	}
+	if p.changes.recent(v.ID(), nowNs) >= macMovesMax-1 {
+		return nil, ""
+	}
 	for i := range s.Nodes {
 		if owned[s.Nodes[i].ID] > owned[o.ID] {
 			return nil, ""
@@ -317,7 +332,7 @@ func (p *Planner) balanceOwners(s *membership.State, h *Health, v *membership.Vo
 	}
 	own := sanOf(h, o.ID, nowNs)
 	return search{}.best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
-		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.weak.shuns(n.ID, nowNs) &&
+		return owned[o.ID]-owned[n.ID] >= 2 && settled(h.node(n.ID), nowNs) && !p.shuns(n.ID, nowNs) &&
 			p.mayGet(s, h, v, n, own, nowNs)
 	}), "that node owns fewer volumes"
 }
@@ -355,7 +370,7 @@ func (p *Planner) overloaded(s *membership.State, o *membership.Node, nowNs int6
 		return false
 	}
 	return slices.ContainsFunc(s.Nodes, func(n membership.Node) bool {
-		return n.Held && !n.Witness && !n.Draining && !p.weak.shuns(n.ID, nowNs) &&
+		return n.Held && !n.Witness && !n.Draining && !p.shuns(n.ID, nowNs) &&
 			p.census.served[o.ID]-p.census.served[n.ID] >= 2
 	})
 }

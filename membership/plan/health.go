@@ -45,6 +45,8 @@ type NodeHealth struct {
 	Reach    raid.DiskSet // disks that it can use
 	ReachAll bool         // it can use every disk (shortcut for tests and small clusters)
 
+	CarrierLosses int // of all its paths, since its process started
+
 	// Controllers lists the hosts with a live NVMe controller on the node, sorted, for each volume.
 	Controllers map[raid.VolumeID][]string
 	Outdated    bool // a change of Controllers may have been missed

@@ -70,6 +70,8 @@ type Planner struct {
 	unheard     unheardTerms
 	stranded    strandedVolumes
 	weak        weakNodes
+	links       linkRecords
+	changes     ownerChanges
 	rooms       roomCut
 	lost        []lostDisk
 	lastMove    int64
@@ -96,7 +98,7 @@ func New(opt Config) *Planner {
 	return &Planner{opt: opt, lastMove: -handoffHoldMaxNs, made: map[string]*made{}, rescanNs: map[int]int64{},
 		holds: map[raid.VolumeID]hold{}, losing: map[raid.VolumeID]bool{}, tries: map[raid.VolumeID][]try{},
 		doubts: doubts{}, cutOff: doubts{}, guesses: doubts{}, unreached: map[raid.VolumeID][]unreached{},
-		staleSinceNs: map[raid.VolumeID]int64{}, unheard: unheardTerms{}}
+		staleSinceNs: map[raid.VolumeID]int64{}, unheard: unheardTerms{}, changes: ownerChanges{}}
 }
 
 // Plan returns what to do now, most urgent first. The leader calls it every few ticks and after
@@ -106,7 +108,7 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 		return nil
 	}
 	p.forgetDecisions(v, nowNs)
-	p.takeCensus(s)
+	p.takeCensus(s, nowNs)
 	h.indexVolumes()
 	h.shareFrames(s, nowNs)
 	var out []Decision
@@ -115,6 +117,7 @@ func (p *Planner) Plan(s *membership.State, h *Health, v *consensus.View, nowNs 
 		return append(out, p.planAdmissions(s, h, v, nowNs)...)
 	}
 	p.weak.judge(h, nowNs)
+	p.links.follow(s, h, nowNs)
 	p.stranded.scan(s, h, p.census.overNVMe, nowNs)
 	out = append(out, p.planRooms(s, h, nowNs)...)
 	out = append(out, p.planTakeover(s, h, nowNs)...)

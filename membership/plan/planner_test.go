@@ -350,7 +350,7 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 		paths int // of each node; of whoever owns the volume one seems dead
 		forNs int64
 		want  []int64
-	}{{2, 700e9, []int64{0, 2, 6, 14, 30, 62, 126, 254, 510}}, {1, 11e9, []int64{0, 0, 0, 1, 3, 5, 7, 9}}} {
+	}{{2, 700e9, []int64{0, 2, 6, 14, 180, 212, 276, 404, 660}}, {1, 11e9, []int64{0, 0, 0, 1, 3, 5, 7, 9}}} {
 		w := newWorld(t, 3, 1)
 		at := []int64{}
 		start := w.now
@@ -369,7 +369,8 @@ func TestPlanHoldsOffAfterAHandoff(t *testing.T) {
 			}
 		}
 		if !slices.Equal(at[:min(len(at), len(c.want))], c.want) {
-			t.Errorf("with one of %d paths dead: handoffs after %v s, want %v: 2 s doubling to 5 min, 0.2 s doubling to 2 s for a dead owner", c.paths, at, c.want)
+			t.Errorf("with one of %d paths dead: handoffs after %v s, want %v: 2 s doubling to 5 min, and at most "+
+				"four in 180 s; 0.2 s doubling to 2 s for a dead owner", c.paths, at, c.want)
 		}
 		w.h.Volumes = []VolumeHealth{{Vol: 1, FenceSeen: 2}, {Vol: 1, CalmNs: 60e9}} // a former owner has a say, too
 		w.tell(300e9, 1, 2, 3)

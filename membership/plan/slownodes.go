@@ -177,7 +177,7 @@ func (p *Planner) offWeak(s *membership.State, h *Health, v *membership.Volume,
 	own := sanOf(h, o.ID, nowNs)
 	n := best(s, h, v, o, owned, nowNs, func(n *membership.Node) bool {
 		nh := h.node(n.ID)
-		return nh != nil && nh.Prompt && !p.weak.shuns(n.ID, nowNs) && p.mayGet(s, h, v, n, own, nowNs)
+		return nh != nil && nh.Prompt && !p.shuns(n.ID, nowNs) && p.mayGet(s, h, v, n, own, nowNs)
 	})
 	if n != nil {
 		w.relieve(v.Data.ID, nowNs)
