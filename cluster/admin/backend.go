@@ -131,7 +131,7 @@ func (b backend) FormatDisk(ctx context.Context, r service.DiskRequest) (service
 		added, err = disks.AddOnPeer(ctx, b.s.node.Disks(), r.NodeID, q)
 	}
 	b.s.auditDisk(ctx, &q, r.Node, added.Disk, err)
-	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed}, err
+	return service.Formatted{Disk: raid.DiskID(added.Disk), Destroyed: added.Destroyed, Warning: added.Warning}, err
 }
 
 func (b backend) BlankDevices(ctx context.Context, node raid.NodeID) (out []api.DiskCandidate, _ error) {

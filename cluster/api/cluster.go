@@ -35,6 +35,7 @@ type Disk struct {
 	Evacuating     bool     `json:"evacuating"`
 	NeededBy       []string `json:"needed_by" doc:"Names of the volumes that would stop without it"`
 	Destroyed      string   `json:"destroyed,omitempty" doc:"Only after formatting: what the device held before"`
+	Warning        string   `json:"warning,omitempty" doc:"Only after formatting: why the device may be unfit"`
 
 	Class         string `json:"class,omitempty" doc:"Omitted until the upgrade to release 0.11 is finished"`
 	DetectedClass string `json:"detected_class,omitempty" doc:"ssd or hdd. It is the default for the class"`

@@ -46,7 +46,8 @@ func (j *diskJudge) describe(n *Node, note *wire.DiskNote) {
 		note.NowUs = micros(j.WriteNs)
 	}
 	note.UsualUs = micros(j.BestNs)
-	if !j.Probation || !dispensable(n.viewOfNodes(n.now), note.Disk) {
+	note.Stalls, note.Stalled = j.Stalls(), j.Probation
+	if !j.Suspect() || !dispensable(n.viewOfNodes(n.now), note.Disk) {
 		j.neededNs = n.now
 	}
 	if j.Persistent {

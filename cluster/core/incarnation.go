@@ -112,6 +112,10 @@ func (n *Node) beatAfter(ns int64) {
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Duties, hb.Notices = m.Duties, m.Notices
 	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
+	hb.ClusterMbit = m.ClusterMbit
+	if n.leader.planner != nil {
+		hb.LinkHolds = n.leader.planner.LinkHolds(n.now)
+	}
 	if hb.Load != nil {
 		hb.Load.Log = n.lease.Log.Times(n.now)
 	}

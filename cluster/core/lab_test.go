@@ -115,6 +115,7 @@ type box struct {
 	mute     bool                    // its transmitter is dead, and nothing says so
 	all      bool                    // its card receives every frame, not only those to its own address and to joined ones
 	filters  bool                    // its card has no room for joined addresses, and drops what is sent to them, without a word
+	lateNs   int64                   // its card applies changes of its filter after this time
 	old      bool                    // it is of a release that knows no probes
 	former   bool                    // it is of a release that does not say which hosts use its volumes
 	dropped  func(frame []byte) bool // by its switch port, both ways; nil: none
@@ -397,14 +398,7 @@ func (b *box) ready() {
 		l.nvme[out.Conn].receive(out.Bytes)
 	}
 	for _, c := range r.Link {
-		if c.All {
-			b.all = true
-			continue
-		}
-		b.joined = slices.DeleteFunc(b.joined, func(m aoe.MAC) bool { return m == c.MAC })
-		if c.Join {
-			b.joined = append(b.joined, c.MAC)
-		}
+		b.changeFilter(c)
 	}
 	for _, p := range r.Peers {
 		b.send(l.box(p.To), p.Msg)

@@ -99,6 +99,7 @@ func (n *Node) leaderChanged(lead raid.NodeID) {
 	if lead == n.opt.ID && n.leader.planner == nil {
 		n.leader.planner = plan.New(n.opt.Planner)
 		n.leader.leadNs = n.now
+		n.book.passLinkHolds(n.leader.planner)
 	} else if lead != n.opt.ID {
 		n.leader.planner = nil
 		n.admin.forgetForwardedGroupRequests(n.opt.ID)

@@ -17,7 +17,9 @@ type Machine struct {
 	Settings *wire.Settings
 	Links    []wire.LinkReport // replaced, never changed
 
-	Saturation wire.Saturation // likewise
+	ClusterMbit int // the speed of the cluster network's interface; 0: unknown
+
+	Saturation wire.Saturation // replaced, never changed
 	Notices    []wire.Notice   // likewise
 
 	Duties, Declined membership.Duties // see membership.NodeDuties

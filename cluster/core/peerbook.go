@@ -158,6 +158,7 @@ func (b *peerBook) judge(h *plan.Health, s *membership.State) {
 			}
 			m.Controllers, m.Outdated = x.reports.controllers.byVolume, x.reports.unknown
 			for _, p := range x.hb.Paths {
+				m.CarrierLosses += p.CarrierLosses
 				m.Paths = append(m.Paths, plan.PathHealth{Carrier: p.Carrier, MTUOK: p.MTUOK,
 					BeaconNs: since(x.heard, p.BeaconAge), InitiatorNs: since(x.heard, p.InitiatorAge), Full: p.Full,
 					SmallOnly: p.SmallOnly, Clients: p.Clients})
@@ -189,4 +190,13 @@ func since(heard, age int64) int64 {
 		return 0
 	}
 	return max(heard-age, 1)
+}
+
+// passLinkHolds tells a new leader's planner the holds that earlier leaders have last reported.
+func (b *peerBook) passLinkHolds(p *plan.Planner) {
+	for i := range b.rows {
+		if r := &b.rows[i]; r.hb != nil {
+			p.AdoptLinkHolds(r.hb.LinkHolds, r.heard)
+		}
+	}
 }

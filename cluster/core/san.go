@@ -5,6 +5,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/front"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 )
 
@@ -40,6 +41,21 @@ func (n *Node) PathInterface(path, mtu int, fault wire.InterfaceFault, name stri
 	if path >= 0 && path < n.san.Len() {
 		n.front.Known.FrameBytes[path] = n.san.FrameBytes(path)
 	}
+}
+
+// PathSpeed says at how many Mbit/s the interface of a SAN path runs; 0: unknown.
+func (n *Node) PathSpeed(path, mbit int) { n.san.Speed(path, mbit) }
+
+// FastestLinks returns the highest speeds that the storage nodes report for each network.
+func (n *Node) FastestLinks(nowNs int64) (out wire.LinkSpeeds) {
+	for i := range n.book.rows {
+		r := &n.book.rows[i]
+		row := n.group.State().Node(r.id)
+		if row != nil && !row.Witness && r.hb != nil && nowNs-r.heard < report.NodeDownNs {
+			out = out.Max(r.hb.LinkSpeeds())
+		}
+	}
+	return out
 }
 
 // PathDropped says that this process has dropped beacons or probes that arrived on a SAN path.
@@ -97,10 +113,12 @@ func (n *Node) macMissed(path int, mac aoe.MAC) {
 // macLost takes another node's report that frames to a serving MAC do not arrive here.
 func (n *Node) macLost(path int, mac aoe.MAC) {
 	v := n.front.ReceivedAt(path, mac)
+	sinceNs := int64(0)
 	if v != nil {
 		v.Wake() // its report may change
+		sinceNs = v.AnnouncedSinceNs()
 	}
-	if !n.san.Lost(n.now, path, mac, v != nil) {
+	if !n.san.Lost(n.now, path, mac, v != nil, sinceNs) {
 		return
 	}
 	n.ready.Link = append(n.ready.Link, front.LinkChange{Path: path, All: true})

@@ -83,3 +83,26 @@ func TestASlowDiskIsReportedAndExcluded(t *testing.T) {
 		l.until("it is needed again", func() bool { _, in := status(); return in })
 	}
 }
+
+func TestStatusCountsStalls(t *testing.T) {
+	l := runningLab(t, 3)
+	l.create(1, 2, 1)
+	said := func() (text string) {
+		for _, p := range l.boxes[0].status().Notices {
+			text += p.What + "\n"
+		}
+		return text
+	}
+	l.measure(2, 2, 600)
+	if strings.Contains(said(), "stall") {
+		t.Errorf("a healthy disk: %s", said())
+	}
+	for _, want := range []string{"1 stall within 24 hours; replace it if it reaches 5", "2 stalls", "3 stalls",
+		"4 stalls", "5 stalls within 24 hours, and should be replaced"} {
+		l.measure(2, 2, 900_000)
+		l.measure(8, 2, 600)
+		if !strings.Contains(said(), "disk 2 (/dev/now on node n2) has had "+want) {
+			t.Errorf("want %q: %s", want, said())
+		}
+	}
+}

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/core/events"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/inbox"
+	"clade/cluster/local/clock"
 	"clade/cluster/local/diskformat"
 	"clade/cluster/mesh"
 	"clade/cluster/mesh/secure"
@@ -49,6 +50,7 @@ func (r *Runtime) admit(ctx context.Context, h *mesh.Hello, w *mesh.Welcome) err
 		out.Joined = &mesh.Joined{Node: reply.Node, Name: s.Name, Shelf: s.Shelf, SectorCount: s.SectorCount,
 			Keys: s.Keys(), FeatureLevel: s.FeatureLevel, Further: s.Addresses().Numbers()[1:],
 			NoSAN: true, NVMe: len(r.cfg.NVMe.Listen) > 0, Members: members(s), Predecessor: predecessor(s, h.Succeeds)}
+		out.Joined.Speeds = r.node.FastestLinks(clock.NearBootNs())
 		for i := range s.Nodes {
 			out.Joined.NoSAN = out.Joined.NoSAN && s.Nodes[i].SANPaths == 0
 			out.Joined.NVMe = out.Joined.NVMe || len(s.Nodes[i].NVMe.List()) > 0

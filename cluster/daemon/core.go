@@ -216,6 +216,7 @@ func (r *Runtime) feed(item any) {
 		r.san.Report(x)
 		r.san.SetSectorCount(cmp.Or(r.node.State().SectorCount, r.id.SectorCount))
 		r.node.PathInterface(x.Path, x.MTU, x.Fault, x.Interface)
+		r.node.PathSpeed(x.Path, x.SpeedMbit)
 		r.node.PathState(now, x.Path, x.Carrier, x.MTUOK)
 	case *adminCall:
 		r.callID++

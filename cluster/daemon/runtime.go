@@ -411,8 +411,10 @@ func (r *Runtime) watch() {
 	defer stop()
 	room := roomKeeper{free: datadir.FreeMiB}
 	var saved, failed *[]mesh.Peer
+	var speed clusterSpeed
 	for {
 		look()
+		speed.look(r)
 		room.look(r)
 		r.keys.Save(r.log)
 		if m := r.peers.members.Load(); m != nil && m != saved {

@@ -121,6 +121,8 @@ type Joined struct {
 	NoSAN bool `json:"no_san,omitempty"` // no member has a SAN
 	NVMe  bool `json:"nvme,omitempty"`   // a member serves NVMe/TCP
 
+	Speeds wire.LinkSpeeds `json:"speeds,omitempty"` // of the members' fastest links
+
 	Predecessor *Predecessor `json:"predecessor,omitempty"` // nil: there is no node to replace
 }
 

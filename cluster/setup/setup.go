@@ -143,6 +143,7 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if err != nil {
 		return nil, err
 	}
+	warnings = append(warnings, hardwareWarnings(&cfg, opt.Witness, probes, nil)...)
 	out := &Prepared{Identity: id, Disks: []diskformat.Added{}, Warnings: warnings}
 	f := founder{log: log, id: &id}
 	if err = f.start(); err == nil {
@@ -525,6 +526,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 		return nil, err
 	}
 	defer diskformat.CloseAll(probes)
+	out.Warnings = append(out.Warnings, hardwareWarnings(&cfg, opt.Witness, probes, w.Joined.Speeds)...)
 	request := mesh.Hello{Replace: out.Replaced.request(opt.DryRun), Join: &membership.NodeJoin{Name: cfg.Node,
 		Key: key, Witness: opt.Witness, Rack: opt.Rack, Node: cfg.NodeInfo(len(mtus))}}
 	if opt.DryRun {

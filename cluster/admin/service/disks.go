@@ -28,6 +28,7 @@ type DiskRequest struct {
 type Formatted struct {
 	Disk      raid.DiskID `json:"disk"`
 	Destroyed string      `json:"destroyed,omitempty"`
+	Warning   string      `json:"warning,omitempty"`
 }
 
 func smartOf(s *report.SmartStatus) *api.Smart {
@@ -143,7 +144,7 @@ func (s *Service) AddDisk(ctx context.Context, spec api.DiskSpec) (_ *api.Disk, 
 	}
 	if spec.DryRun {
 		blank := st.diskOf(&report.DiskStatus{NodeName: spec.Node, Label: spec.Path, State: "ok"})
-		blank.Destroyed = added.Destroyed
+		blank.Destroyed, blank.Warning = added.Destroyed, added.Warning
 		return &blank, false, nil
 	}
 	d, err := s.newDisk(ctx, added, spec.Path)
@@ -180,7 +181,7 @@ func (s *Service) newDisk(ctx context.Context, added Formatted, path string) (*a
 	d, err := s.Disk(ctx, fmt.Sprint(added.Disk))
 	if err == nil {
 		// A replacement keeps the old disk's path in the status for a moment.
-		d.Path, d.Destroyed = path, added.Destroyed
+		d.Path, d.Destroyed, d.Warning = path, added.Destroyed, added.Warning
 	}
 	return d, err
 }

@@ -37,6 +37,10 @@ func (v *Volume) Active(nowNs int64) {
 	v.startAnnouncing(nowNs)
 }
 
+// AnnouncedSinceNs returns when the volume's MACs last had to be made known: after a takeover, or
+// when a lease or a carrier returned.
+func (v *Volume) AnnouncedSinceNs() int64 { return v.announcements.activeNs }
+
 // PathBack announces all volumes again: announcements have not reached a path that had no carrier,
 // so its switches may still send to a previous owner (B: L3).
 func (fr *Front) PathBack() {

@@ -36,7 +36,7 @@ func (d *DiskStatus) describeDrive(row *membership.Disk, note *wire.DiskNote) {
 	hardware := &row.Hardware
 	if note != nil {
 		hardware = cmp.Or(note.Hardware, hardware)
-		d.WriteLatencyUs = cmp.Or(note.NowUs, note.UsualUs)
+		d.WriteLatencyUs, d.Stalls = cmp.Or(note.NowUs, note.UsualUs), note.Stalls
 		if s := note.Smart; s != nil {
 			d.Smart = &SmartStatus{Health: s.Health(), WearPercent: s.WearPercent, Error: s.Err,
 				TooHot: s.TooHot, Defects: s.Defects, NewDefects: s.NewDefects}

@@ -55,6 +55,8 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.settingNotices(out)
 	w.setupNotices(out)
 	w.sanProblems(out)
+	w.linkHoldNotices(out)
+	w.linkSpeedNotices(out)
 	w.nvmeProblems(out, due)
 	w.diskProblems(out)
 	w.volumeProblems(out)

@@ -32,6 +32,8 @@ func (w *View) diskProblems(out *Status) {
 		w.diskProblem(out, d, x, unused)
 		out.badBlocks(d)
 		d.smartProblem(out)
+		out.stallProblem(d, x)
+		out.flushNotice(d, x)
 		out.enlarged(d, x)
 		w.spareProblem(out, d)
 		if (d.State == "missing" || d.State == "failed") && (x == nil || x.Err == "" || x.Cut) {
@@ -267,7 +269,11 @@ const WellTimes = 3
 
 func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
 	if x.NowUs > 0 && x.NowUs < WellTimes*x.OthersUs {
-		s.add(key, "nothing: volumes use it again when it has been fast for a while",
+		say := s.inform
+		if s.isStale(d.ID) {
+			say = s.add
+		}
+		say(key, "nothing: volumes with spare redundancy use it again when it has been fast for a while",
 			"disk %d (%s) was slow, and is as fast as the others again", d.ID, d.location())
 		return
 	}

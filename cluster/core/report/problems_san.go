@@ -81,7 +81,8 @@ func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 			s.inform(fmt.Sprintf("%s-promiscuous-%d", nodeKey(x), p),
 				"nothing; if its CPUs are busy, use another network card, or volumes with fewer MACs",
 				"node %s: the interface of SAN path %d dropped frames to volumes, "+
-					"so it receives all frames now (promiscuous mode)", x.Name, p)
+					"so it receives all frames now (promiscuous mode). "+
+					"Its card may have a small or slow MAC filter", x.Name, p)
 		}
 	}
 }

@@ -148,6 +148,7 @@ type DiskStatus struct {
 	Serial         string       `json:"serial,omitempty"`
 	StablePath     string       `json:"stable_path,omitempty"`
 	WriteLatencyUs uint32       `json:"write_latency_us,omitempty"` // of a durable write; missing: not measured
+	Stalls         int          `json:"stalls,omitempty"`           // within 24 hours, since its node opened it
 	Smart          *SmartStatus `json:"smart,omitempty"`
 }
 

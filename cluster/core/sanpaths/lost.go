@@ -12,6 +12,10 @@ import (
 // nodes notice, because their probes to a serving MAC are lost while those to the port itself
 // arrive. The port is then switched to promiscuous mode. If that does not help, the card is not the
 // cause.
+//
+// Other cards apply a new address, and promiscuous mode too, only at their driver's next timer:
+// i40e after up to 1 s, iavf after up to 2 s. Promiscuous mode also suits them, since later
+// failovers to the node then need no change of the filter.
 
 // lostMAC is a serving MAC of this node that another node cannot reach, although it reaches this
 // node's port.
@@ -27,6 +31,8 @@ const (
 	reportsMax = 3          // reports after promiscuous mode was switched on until the card is ruled out
 	lostGoneNs = 2 * second // without reports for this long the problem is over
 	lostCameNs = second     // a frame this recent shows that the address works
+	// filterLateNs is how long a card may take to apply a change of its filter.
+	filterLateNs = 2500 * ms
 
 	// barredNs is how long an unreachable MAC is reported. Its volume has moved meanwhile, so no
 	// probe tests it, and the planner does not give it back for as long (plan.Planner).
@@ -34,8 +40,9 @@ const (
 )
 
 // Lost takes another node's report that frames to a serving MAC do not arrive here; serving: this
-// node serves that MAC now. It reports whether the port has to receive everything from now on.
-func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool) {
+// node serves that MAC now, and has announced it since sinceNs. It reports whether the port has to
+// receive everything from now on.
+func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool, sinceNs int64) (all bool) {
 	w.lost = slices.DeleteFunc(w.lost, func(l lostMAC) bool { return nowNs-max(l.toldNs, l.arrivedNs) > lostGoneNs })
 	if !serving || w.ports[path].droppedSince(nowNs-lostGoneNs) { // this node may have dropped the probes
 		return false
@@ -50,9 +57,14 @@ func (w *Watch) Lost(nowNs int64, path int, mac aoe.MAC, serving bool) (all bool
 		return false
 	}
 	l.toldNs = nowNs
-	if p := &w.ports[path]; !p.all {
-		p.all = true
+	p := &w.ports[path]
+	if !p.all {
+		p.all, p.allNs = true, nowNs
 		return true
+	}
+	cardMayBeLate := nowNs-p.allNs < filterLateNs && p.allNs-sinceNs < filterLateNs
+	if cardMayBeLate { // no delay explains the loss of an address that the card has had for long
+		return false
 	}
 	l.reports++
 	if l.reports >= reportsMax {

@@ -74,6 +74,9 @@ type port struct {
 	carrier     bool
 	mtuOK       bool
 	all         bool  // its interface is in promiscuous mode
+	allNs       int64 // since when
+	speedMbit   int   // 0: unknown
+	losses      int   // how often it has lost its carrier
 	frameBytes  int   // the longest frame that its interface sends; 0: unknown
 	beaconNs    int64 // last beacon of another node; 0: never
 	initiatorNs int64 // last frame of an initiator; 0: never
@@ -107,6 +110,9 @@ func (w *Watch) Port(path int, carrier, mtuOK bool) (back, lost bool) {
 		w.shelves.restartSearches()
 	}
 	lost = p.carrier && !carrier
+	if lost {
+		p.losses++
+	}
 	p.carrier, p.mtuOK = carrier, mtuOK
 	return back, lost
 }
@@ -115,6 +121,13 @@ func (w *Watch) Port(path int, carrier, mtuOK bool) (back, lost bool) {
 func (w *Watch) MTU(path, mtu int) {
 	if path >= 0 && path < len(w.ports) && mtu > 0 {
 		w.ports[path].frameBytes = mtu + aoe.EthernetBytes
+	}
+}
+
+// Speed says at how many Mbit/s the interface of a path runs; 0: unknown.
+func (w *Watch) Speed(path, mbit int) {
+	if path >= 0 && path < len(w.ports) {
+		w.ports[path].speedMbit = mbit
 	}
 }
 
@@ -239,7 +252,7 @@ func (w *Watch) Report(nowNs int64, s *membership.State) []wire.PathReport {
 	var out []wire.PathReport
 	for i, p := range w.ports {
 		r := wire.PathReport{Carrier: p.carrier, MTUOK: p.mtuOK, BeaconAge: age(p.beaconNs),
-			InitiatorAge: age(p.initiatorNs), Promiscuous: p.all}
+			InitiatorAge: age(p.initiatorNs), Promiscuous: p.all, SpeedMbit: p.speedMbit, CarrierLosses: p.losses}
 		r.Fault, r.Interface = p.fault, p.name
 		var sinceNs int64
 		r.Full, r.SmallOnly, sinceNs = w.links.on(i, nowNs)

@@ -7,6 +7,7 @@ import (
 	"clade/aoe"
 	"clade/cluster/core/lease"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -50,6 +51,9 @@ type ProcessReport struct {
 
 	Duties  membership.Duties `json:",omitempty"`
 	Notices []Notice          `json:",omitempty"`
+
+	ClusterMbit int             `json:",omitempty"` // the speed of its cluster interface; 0: unknown
+	LinkHolds   []plan.LinkHold `json:",omitempty"` // only from the leader
 }
 
 // Volume returns the report on a volume, or nil if there is none. h may be nil.
@@ -106,6 +110,9 @@ type PathReport struct {
 	Unreached []UnreachedMAC `json:"unreached,omitempty"`
 
 	Jumbo Jumbo `json:"jumbo,omitempty"`
+
+	SpeedMbit     int `json:"speed_mbit,omitempty"`     // 0: unknown
+	CarrierLosses int `json:"carrier_losses,omitempty"` // since the node's process started
 }
 
 // Jumbo says whether a SAN path could carry jumbo frames, in a cluster that does not use them.
@@ -168,6 +175,10 @@ type DiskNote struct {
 	WriteLatency
 	OthersUs uint32 `json:",omitempty"` // if the disk is slow: how long other disks take for a write
 	LeftOut  bool   `json:",omitempty"` // volumes do not use it
+
+	Stalls     int    `json:",omitempty"` // how often it has become slow or hung within health.StallsNs
+	Stalled    bool   `json:",omitempty"` // it is on probation after the last of them
+	FlushDoubt string `json:",omitempty"` // why it probably ignores flushes
 
 	Opening  bool `json:",omitempty"` // the node is opening it, and has found nothing wrong
 	Replayed int  `json:",omitempty"` // how far the replay of its journal has come, in percent

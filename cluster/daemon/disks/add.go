@@ -172,7 +172,7 @@ func (m *Manager) takeNew(ctx context.Context, q AddRequest, others others) (dis
 		empty, err = m.mayInherit(ctx, old, p.Dev)
 	}
 	if err == nil && q.DryRun {
-		return diskformat.Added{Path: path, Destroyed: p.Holds}, p.Dev.Close()
+		return diskformat.Added{Path: path, Destroyed: p.Holds, Warning: diskformat.FlushWarning(path)}, p.Dev.Close()
 	}
 	if err == nil {
 		err = m.opt.Inbox.Do(ctx, func() { m.formatting(path) })

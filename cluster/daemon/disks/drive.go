@@ -27,8 +27,9 @@ type driveWatch struct {
 }
 
 type driveFacts struct {
-	hardware membership.Hardware
-	smart    *wire.Smart
+	hardware   membership.Hardware
+	smart      *wire.Smart
+	flushDoubt string
 }
 
 // noteDrive adds what is known about the disk's drive to a note. It starts a watch each time that
@@ -47,7 +48,7 @@ func (x *local) noteDrive(note *wire.DiskNote, row *membership.Disk, level int) 
 	if facts == nil {
 		return
 	}
-	note.Smart = facts.smart
+	note.Smart, note.FlushDoubt = facts.smart, facts.flushDoubt
 	hardware := facts.hardware
 	hardware.Detected = hardware.Detected.At(level)
 	if hardware != row.Hardware && hardware != (membership.Hardware{}) {
@@ -73,7 +74,7 @@ func (x *local) stopDriveWatch() {
 func (w *driveWatch) run(ctx context.Context, path string) {
 	drive, isFile := drives.This.Holding(path)
 	unidentified := membership.Hardware{Detected: drives.This.Classify(path)}
-	facts := driveFacts{hardware: unidentified}
+	facts := driveFacts{hardware: unidentified, flushDoubt: drives.This.FlushDoubt(path)}
 	if drive == "" {
 		w.latest.Store(&facts)
 		return
@@ -88,6 +89,7 @@ func (w *driveWatch) run(ctx context.Context, path string) {
 	w.latest.Store(new(facts))
 	for pause := smartTimeout; ctx.Err() == nil; pause = smartEvery { // the first report may not be there yet
 		facts.update(smartctl.Read(ctx))
+		facts.flushDoubt = drives.This.FlushDoubt(path)
 		trend.Add(facts.smart, time.Now())
 		if isFile && (facts.smart == nil || !facts.smart.Failing) {
 			facts.hardware = unidentified

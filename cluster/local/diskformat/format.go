@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/uuid"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/datadir"
 	"clade/cluster/local/drives"
@@ -26,10 +27,20 @@ type Added struct {
 	UUID        string `json:"uuid"`
 	CapacityMiB uint64 `json:"capacity_mib"`
 	Destroyed   string `json:"destroyed,omitempty"` // what the disk held before
+	Warning     string `json:"warning,omitempty"`   // see FlushWarning
 
 	Class         membership.DiskClass `json:"class,omitempty"`
 	ClassDetected bool                 `json:"class_detected,omitempty"` // nobody has named the class
 	ClassGuessed  bool                 `json:"class_guessed,omitempty"`
+}
+
+// FlushWarning returns a warning if the device at a path probably ignores flushes, otherwise "".
+func FlushWarning(path string) string {
+	doubt := drives.This.FlushDoubt(path)
+	if doubt == "" {
+		return ""
+	}
+	return fmt.Sprintf("%s %s: %s. To be sure, %s", path, report.IgnoresFlushesText, doubt, report.FlushAdvice)
 }
 
 // CheckClass refuses a class for new disks that a cluster at a feature level would not accept. An
@@ -227,7 +238,7 @@ func noRoom(path string, err error) error {
 // Format makes the probed device a disk of node id: it formats it, lets the cluster give it a number, and writes that to it. It closes the device.
 func (p *Device) Format(id datadir.Identity, add func(*membership.DiskAdd) (wire.AdminReply, error)) (Added, error) {
 	u := cmp.Or(p.uuid, membership.UUID(uuid.New()))
-	out := Added{Path: p.Path, UUID: uuid.UUID(u).String(), Destroyed: p.Holds}
+	out := Added{Path: p.Path, UUID: uuid.UUID(u).String(), Destroyed: p.Holds, Warning: FlushWarning(p.Path)}
 	out.Class, out.ClassDetected = cmp.Or(p.class, p.detected.Class), p.class == "" && p.detected.Class != ""
 	out.ClassGuessed = out.ClassDetected && p.detected.Guessed
 	err := p.write(id, u, &out, add)

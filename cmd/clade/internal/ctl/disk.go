@@ -140,7 +140,7 @@ func (f *deviceFlags) added(d *api.Disk) *diskformat.Added {
 	d = cmp.Or(d, &api.Disk{})
 	detected := f.Class == "" && d.Class != "" && d.Class == d.DetectedClass
 	return &diskformat.Added{Path: f.Path, Disk: d.ID, UUID: d.UUID, CapacityMiB: d.CapacityBytes >> 20,
-		Destroyed: d.Destroyed, Class: membership.DiskClass(d.Class),
+		Destroyed: d.Destroyed, Warning: d.Warning, Class: membership.DiskClass(d.Class),
 		ClassDetected: detected, ClassGuessed: detected && d.ClassGuessed}
 }
 
@@ -171,6 +171,7 @@ controllers do not reveal it, and get ssd. See also: clade disk set.`,
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
+			warnIfUnfit(cmd, d)
 			if device.DryRun {
 				return env.out.effects(cmd, FormatEffect(device.added(d)))
 			}
@@ -241,6 +242,7 @@ it loses nothing.`,
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
+			warnIfUnfit(cmd, result.Disk)
 			warnIfUnlike(cmd, result.Disk, d.Class)
 			added := device.added(result.Disk)
 			added.ClassDetected, added.ClassGuessed = false, false // it may have the class of the old disk
@@ -255,6 +257,13 @@ it loses nothing.`,
 	device.add(cmd)
 	cmd.Flags().StringSliceVar(&giveUp, "give-up", nil, "volumes that are lost with the old disk, as in db,logs")
 	return cmd
+}
+
+// warnIfUnfit passes on the node's doubt about a new disk. d may be nil.
+func warnIfUnfit(cmd *cobra.Command, d *api.Disk) {
+	if d != nil && d.Warning != "" {
+		warn(cmd, d.Warning)
+	}
 }
 
 // printReplaced says what becomes of a disk that was replaced, or would be.
