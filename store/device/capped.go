@@ -1,9 +1,14 @@
 package device
 
+import "time"
+
 // Caps are the limits of a cloud disk, for reads and writes together. 0 means no limit.
 type Caps struct {
 	IOPS           int64 `json:"iops,omitempty"`
 	BytesPerSecond int64 `json:"bytes_per_second,omitempty"`
+	// StallUntilNs is a Unix time before which the disk completes nothing, as an SSD does during
+	// garbage collection. Only the disk of NewCapped observes it.
+	StallUntilNs int64 `json:"stall_until_ns,omitempty"`
 }
 
 // cappedRequestBytes is the size above which an access counts as several requests.
@@ -31,6 +36,7 @@ type Capped struct {
 func NewCapped(dev Device, caps func() Caps) *Capped {
 	d := NewVirtualCapped(dev, caps)
 	d.realTime = true
+	d.stallsUntil = func() time.Time { return time.Unix(0, caps().StallUntilNs) }
 	return d
 }
 

@@ -16,9 +16,10 @@ import (
 type timed struct {
 	Device
 	// costNs is called with mu held. lateWrite says that a write has found the device idle.
-	costNs   func(a access, lateWrite bool) int64
-	realTime bool
-	reading  sync.WaitGroup
+	costNs      func(a access, lateWrite bool) int64
+	realTime    bool
+	stallsUntil func() time.Time // may be nil
+	reading     sync.WaitGroup
 
 	mu     sync.Mutex
 	used   DiskTime
@@ -54,6 +55,9 @@ func (d *timed) enqueue(write bool, list ...access) time.Duration {
 	var wait time.Duration
 	if d.realTime {
 		wait = max(time.Until(d.idleAt), 0)
+	}
+	if d.stallsUntil != nil {
+		wait = max(wait, time.Until(d.stallsUntil()))
 	}
 	for _, a := range list {
 		cost := time.Duration(d.costNs(a, write && wait == 0))

@@ -57,7 +57,7 @@ loop devices, and the faults that filter frames need root.`,
 	f.StringVar(&o.name, "name", "lab", "name of the lab")
 	f.BoolVar(&o.json, "json", false, "print the result as JSON")
 	cmd.AddCommand(o.upCommand(), o.downCommand(), o.statusCommand(), o.faultCommand(), o.replaceCommand(), o.demoCommand(), o.tortureCommand(),
-		o.calmCommand(), o.conformanceCommand(), burnCommand(), relayCommand(),
+		o.calmCommand(), o.conformanceCommand(), burnCommand(), relayCommand(), cardCommand(),
 		o.execCommand(), o.dirCommand(), holdCommand())
 	for _, c := range cmd.Commands() {
 		run := c.RunE
@@ -271,12 +271,7 @@ the lost node leaves the cluster. 'clade lab status' shows the resync.`,
 	}
 }
 
-func (o *labOptions) faultCommand() *cobra.Command {
-	var whole bool
-	cmd := &cobra.Command{
-		Use:   "fault FAULT [NODE] [TIME]",
-		Short: "Inject or heal a fault of a node, or of 'all'",
-		Long: `Inject or heal a fault of a node of a lab, or of 'all'. In a lab with --per-machine,
+const faultHelp = `Inject or heal a fault of a node of a lab, or of 'all'. In a lab with --per-machine,
 m1 stands for all nodes of the first machine, and they share their cables. With --racks,
 a stands for all nodes of the first rack.
 
@@ -299,6 +294,12 @@ a stands for all nodes of the first rack.
   cap-disks NODE IOPS[,RATE]
                       change the caps of its disks (lab up --disk-iops), as in 100 or
                       3000,125MB; 0 removes them
+  stall-disks NODE TIME
+                      its disks complete nothing for this time, as an SSD during garbage
+                      collection (lab up --disk-iops)
+  flap-san NODE TIME  unplug its SAN cables for 1 s in every 4 s; returns after this time
+  slow-card NODE TIME its SAN cards apply new MAC addresses and promiscuous mode only at
+                      this interval, as i40e does at 1s and iavf at 2s; 0s ends it
   slow-log NODE TIME  delay each commit of its Raft log, as a slow system disk does;
                       0s ends it
   powerloss           SIGKILL of all its processes; with --volatile-cache (lab up) its
@@ -325,8 +326,15 @@ These faults take no node. They affect the link between labs (lab up --connect):
 
   cut-link            disconnect the labs
   delay-link TIME     delay frames in each direction, as in 50ms
-  heal-link           undo both`,
-		Args: cobra.RangeArgs(1, 3),
+  heal-link           undo both`
+
+func (o *labOptions) faultCommand() *cobra.Command {
+	var whole bool
+	cmd := &cobra.Command{
+		Use:   "fault FAULT [NODE] [TIME]",
+		Short: "Inject or heal a fault of a node, or of 'all'",
+		Long:  faultHelp,
+		Args:  cobra.RangeArgs(1, 3),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			fault := lab.Fault(args[0])
 			if whole {

@@ -37,9 +37,10 @@ var siteFaults = map[string]siteFault{
 	"clock-ahead":  {"clade lab fault clock-ahead NODE TIME", 2, jumpClock(1)},
 	"clock-behind": {"clade lab fault clock-behind NODE TIME", 2, jumpClock(-1)},
 	"cap-disks":    {"clade lab fault cap-disks NODE IOPS[,RATE]", 2, capDisks},
-	"slow-log": {"clade lab fault slow-log NODE TIME", 2, func(l *lab.Lab, args []string) error {
-		return withDuration(args[1], func(d time.Duration) error { return l.SlowLog(args[0], d) })
-	}},
+	"slow-log":     {"clade lab fault slow-log NODE TIME", 2, forNodeAndTime((*lab.Lab).SlowLog)},
+	"stall-disks":  {"clade lab fault stall-disks NODE TIME", 2, forNodeAndTime((*lab.Lab).StallDisks)},
+	"flap-san":     {"clade lab fault flap-san NODE TIME", 2, forNodeAndTime((*lab.Lab).FlapSAN)},
+	"slow-card":    {"clade lab fault slow-card NODE TIME", 2, forNodeAndTime((*lab.Lab).SlowCard)},
 	"slow-cluster": {"clade lab fault slow-cluster NODE RATE", 2, func(l *lab.Lab, args []string) error {
 		var rate lab.BitRate
 		if err := rate.Set(args[1]); err != nil {
@@ -67,6 +68,12 @@ func loseCache(l *lab.Lab, args []string) error {
 	rnd := rand.New(rand.NewPCG(rand.Uint64(), 0))
 	_, err = l.LoseCaches(float64(percent)/100, rnd, strings.Split(args[0], ",")...)
 	return err
+}
+
+func forNodeAndTime(inject func(*lab.Lab, string, time.Duration) error) func(*lab.Lab, []string) error {
+	return func(l *lab.Lab, args []string) error {
+		return withDuration(args[1], func(d time.Duration) error { return inject(l, args[0], d) })
+	}
 }
 
 func restore(part lab.ImagePart) func(*lab.Lab, []string) error {
@@ -117,4 +124,12 @@ func faultInjector(fault lab.Fault, args []string) (func(*lab.Lab) error, error)
 func relayCommand() *cobra.Command {
 	return &cobra.Command{Use: "relay DELAY", Hidden: true, Args: cli.ExactArgs(1),
 		RunE: func(_ *cobra.Command, args []string) error { return withDuration(args[0], lab.Relay) }}
+}
+
+// cardCommand is the process behind slow-card.
+func cardCommand() *cobra.Command {
+	return &cobra.Command{Use: "card PERIOD NAMESPACE INTERFACE", Hidden: true, Args: cli.ExactArgs(3),
+		RunE: func(_ *cobra.Command, args []string) error {
+			return withDuration(args[0], func(d time.Duration) error { return lab.RunCard(d, args[1], args[2]) })
+		}}
 }
