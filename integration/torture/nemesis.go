@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"clade/aoe"
@@ -49,11 +50,11 @@ func (n *nemesis) choose(ctx context.Context, a act) (struck, error) {
 		return s, nil
 	}
 	nodes := len(n.lab.Nodes)
-	if a.kind == DiskReads || a.kind == DiskWrites || a.kind == Handoff || a.kind == SmallFrames || a.kind == MACLost {
+	if slices.Contains([]Kind{DiskReads, DiskWrites, StallDisks, Handoff, SlowCard, SmallFrames, MACLost}, a.kind) {
 		nodes = n.lab.Spec.Nodes // a witness has no disks and serves nothing
 	}
 	at := a.number % nodes
-	if a.role != anyone && a.kind != Handoff {
+	if a.role != anyone && a.kind != Handoff && a.kind != SlowCard {
 		name, err := n.find(ctx, a, s.slot)
 		if err != nil {
 			return s, err
@@ -79,7 +80,7 @@ func (n *nemesis) choose(ctx context.Context, a act) (struck, error) {
 // hitsMachine reports whether an act hits all nodes of a machine: its power and its cables are theirs together. A pause or a drain may be either's.
 func hitsMachine(a act) bool {
 	switch a.kind {
-	case KillWorker, Handoff, DiskReads, DiskWrites:
+	case KillWorker, Handoff, SlowCard, DiskReads, DiskWrites:
 		return false
 	case Pause, Drain:
 		return a.number>>10%2 == 0 // its low bits have chosen the node
@@ -99,7 +100,7 @@ func (n *nemesis) find(ctx context.Context, a act, slot uint8) (string, error) {
 		}
 		return "", nil // in the middle of a fault: any node will do
 	}
-	if a.role == theLeader && a.kind != Handoff {
+	if a.role == theLeader && a.kind != Handoff && a.kind != SlowCard {
 		return st.LeaderName, nil
 	}
 	for i := range st.Volumes {
@@ -136,6 +137,17 @@ func (n *nemesis) begin(ctx context.Context, s struck) error {
 		return l.SlowLog(s.node, 200*time.Millisecond)
 	case SlowCluster:
 		return l.SlowCluster(s.node, 100e6)
+	case StallDisks:
+		return l.StallDisks(s.node, s.hold)
+	case FlapSAN: // it fails a second time, until the act ends
+		err := l.FlapSAN(s.node, time.Second)
+		poll.Sleep(ctx, s.hold/2)
+		return errors.Join(err, l.Do(lab.FaultCutSAN, s.node))
+	case SlowCard:
+		if err := l.SlowCard(s.node, 2*time.Second); err != nil {
+			return err
+		}
+		return operator(ctx, func() error { return n.handoff(ctx, s) })
 	case DiskFull:
 		return l.Fill(s.node)
 	case Restore, RestoreAfterOutage:
@@ -212,7 +224,7 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 	case Pause:
 		return l.Do(lab.FaultCont, s.node)
 	case CutSAN, CutSANPath, SmallFrames, MACLost, DeafSAN, MuteSAN, CutCluster, DeafCluster, MuteCluster, CutHosts,
-		SlowCluster:
+		SlowCluster, FlapSAN:
 		return l.Do(lab.FaultHeal, s.node)
 	case CapDisks:
 		return l.CapDisks(s.node, l.Spec.DiskCaps())
@@ -220,7 +232,9 @@ func (n *nemesis) end(ctx context.Context, s struck) error {
 		return l.SlowLog(s.node, 0)
 	case Drain:
 		return operator(ctx, func() error { return l.Drain(ctx, s.node, true) })
-	case Handoff:
+	case SlowCard:
+		return l.SlowCard(s.node, 0)
+	case Handoff, StallDisks:
 		return nil
 	case DiskFull:
 		if err := l.Unfill(s.node); err != nil {

@@ -40,6 +40,9 @@ const (
 	CapDisks     Kind = "disks fall to 100 IOPS"
 	SlowLog      Kind = "slow data directories"
 	SlowCluster  Kind = "cluster link falls to 100 Mbit/s"
+	StallDisks   Kind = "disks stall"
+	FlapSAN      Kind = "SAN cables flap"
+	SlowCard     Kind = "handoff to a card that applies filters 2 s late"
 
 	Restore            Kind = "image restored"
 	RestoreAfterOutage Kind = "power loss of all, image restored"
@@ -63,6 +66,7 @@ var traits = []trait{
 	{SmallFrames, 2, true, false}, {MACLost, 2, true, false}, {DiskWrites, 2, true, false}, {DiskReads, 2, true, false}, {DiskFull, 1, true, false},
 	{CutHosts, 5, true, false},
 	{CapDisks, 4, false, false}, {SlowLog, 2, false, false}, {SlowCluster, 2, true, false},
+	{StallDisks, 3, true, false}, {FlapSAN, 1, true, false}, {SlowCard, 1, false, false},
 }
 
 // Kinds lists all kinds.
@@ -123,7 +127,7 @@ func newPlan(seed uint64, spec lab.Spec, m int, further ...trait) *plan {
 		switch {
 		case t.kind == CutSANPath && spec.SANPaths < 2, t.kind == DiskFull && spec.SmallFS == 0, t.out && m < 1,
 			(t.kind == DiskReads || t.kind == DiskWrites) && !spec.DiskFaults, t.kind == CutHosts && !spec.NVMe,
-			t.kind == CapDisks && !spec.HasCloudDisks():
+			(t.kind == CapDisks || t.kind == StallDisks) && !spec.HasCloudDisks():
 			continue
 		}
 		p.traits = append(p.traits, t)
@@ -184,7 +188,7 @@ func (p *plan) next() round {
 // mix says whether two kinds may overlap: a path of a node is not cut while another node's whole SAN side is, and an operator
 // drains or hands off when all nodes are there.
 func mix(a, b Kind) bool {
-	operator := func(k Kind) bool { return k == Drain || k == Handoff }
+	operator := func(k Kind) bool { return k == Drain || k == Handoff || k == SlowCard }
 	return !operator(a) && !operator(b)
 }
 
