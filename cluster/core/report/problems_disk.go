@@ -223,9 +223,15 @@ func (s *Status) enlarged(d *DiskStatus, x *wire.DiskNote) {
 	if x == nil || x.Space == nil || x.Space.UnusedMiB == 0 || d.State != "ok" || d.Emptying {
 		return
 	}
-	do := fmt.Sprintf("on node %s, migrate its data online to a new, larger device: clade disk replace %d PATH; "+
-		"or, if the other disks have enough free space: clade disk evacuate %d, then clade disk remove %d, then %s",
-		d.NodeName, d.ID, d.ID, d.ID, refusal.Command("disk", "add", d.Label))
+	replace := func(disk any, path string, flags ...any) string {
+		return refusal.Command(append([]any{"disk", "replace", disk, path, "--node", d.NodeName}, flags...)...)
+	}
+	do := "format it again. To keep full redundancy, migrate its data to a temporary device: " +
+		replace(d.ID, "PATH") + ", and when that has finished, back: " + replace("NEW-DISK", d.Label, "--force")
+	if len(d.NeededBy) == 0 { // otherwise volumes would stop, and could not be rebuilt
+		do += ". Or rebuild it from parity, with less redundancy meanwhile: " +
+			refusal.Command("disk", "detach", d.ID) + ", then " + replace(d.ID, d.Label, "--force")
+	}
 	s.inform(DiskKey(d.ID)+"-enlarged", do, "disk %d (%s) was enlarged by %s, but a formatted disk cannot grow",
 		d.ID, d.location(), humanize.IBytes(x.Space.UnusedMiB<<20))
 }

@@ -105,7 +105,11 @@ func (m *Manager) add(ctx context.Context, q AddRequest) (diskformat.Added, erro
 		}
 	}
 	if used != "" {
-		return diskformat.Added{}, refusal.New("", "disk %s is in use by this node: %s", path, used)
+		next := ""
+		if q.Replace != 0 {
+			next = "name another device. If this one was enlarged, clade status says how to use its new space"
+		}
+		return diskformat.Added{}, refusal.New(next, "disk %s is in use by this node: %s", path, used)
 	}
 	others, err := m.others(ctx, path)
 	if err == nil {
