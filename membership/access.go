@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -118,7 +119,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
-	if err := c.checkTransport(s, v, hosts); err != nil {
+	if err := cmp.Or(s.CheckNotTrashed(c.Vol), c.checkTransport(s, v, hosts)); err != nil {
 		return Result{Err: err}
 	}
 	w, was := *v, &v.Access
@@ -218,6 +219,7 @@ func (c *VolumeDetach) apply(s *State, _ Header) Result {
 	}
 	w.Access.Detached = s.unfenceable(v, c)
 	w.Access.Former = s.formerAfter(was, w.Access.Hosts)
+	w.Trash = v.Trash.withoutHosts(c.Everybody, c.Hosts...)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

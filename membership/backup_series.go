@@ -276,6 +276,7 @@ func (c *BackupSchedule) Subjects(s *State) (subjects []Subject) {
 	key, value, _ := strings.Cut(c.Label, "=")
 	for _, v := range s.Volumes {
 		switch g, has := s.Groups.Of(v.ID()), v.Labels[key]; {
+		case v.Trash != nil:
 		case key != "" && (has == "" || has != cmp.Or(value, has)):
 		case g != nil:
 			subjects = append(subjects, Subject{Group: g.ID})

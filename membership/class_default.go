@@ -14,6 +14,8 @@ type VolumeDefaults struct {
 
 	ManualDefragment bool // see SetAutoDefragment; feature level 13
 	AwaitedNodes     int  // see AwaitNodes; feature level 14
+
+	TrashSeconds int64 // see SetTrashPeriod; feature level 16
 }
 
 // SetDefaultClass sets the class that new volumes prefer, unless they name or inherit one. Existing

@@ -143,7 +143,8 @@ func Ancestors(volumes []*Volume, v *Volume) (out []*Volume) {
 
 // CheckClones returns an error if clones depend on the volume.
 func (c *Delete) CheckClones(s *State) error {
-	return ClonesOf(s.Volumes, c.Vol).Refusal("volume " + s.VolumeName(c.Vol))
+	live, trashed := ClonesOf(s.Volumes, c.Vol).SplitTrashed()
+	return cmp.Or(live.Refusal("volume "+s.VolumeName(c.Vol)), c.checkTrashedClones(s, trashed))
 }
 
 // Clone creates a thin volume with an Origin. The parent's owner proposes it, and protects the
@@ -211,6 +212,8 @@ func (c *Clone) create(s *State) Result {
 	switch {
 	case parent == nil:
 		return void("volume %d: %w", c.Origin.Parent, ErrNotFound)
+	case parent.Trash != nil:
+		return Result{Err: s.CheckNotTrashed(parent.ID())}
 	case !c.Volume.Thin || c.Volume.CopyOf != UUID{}:
 		return void("a clone is a thin volume, and does not receive a copy: %w", ErrInvalid)
 	case c.Volume.SizeBytes < c.Origin.SizeBytes:

@@ -50,6 +50,7 @@ func TestOperatorsCommands(t *testing.T) {
 	want = append(want, "set_jumbo_frames", "set_auto_defragment")
 	want = append(want, "set_strict", "set_default_strict", "clear_reservation", "keep_side")
 	want = append(want, "shelf_seek", "shelf_retire", "set_auto_shelves", "prefer_rack")
+	want = append(want, "set_protected", "set_trash_period", "undelete")
 	want = slices.Sorted(slices.Values(append(want, "disk_empty", "node_retire", "set_moving", "volume_move")))
 	want = slices.Sorted(slices.Values(append(want, "attach", "detach", "host_add", "host_remove", "limit",
 		"volume_rename", "set_rebuild_priority", "labels", "barrier", "set_default_access")))

@@ -7,15 +7,26 @@ import (
 	"clade/raid"
 )
 
-// Delete deletes a volume. It has Takeover's guard, so that no former owner can still serve the volume from its cache (B: C29).
+// Delete deletes a volume, or moves it to the trash. It has Takeover's guard, so that no former
+// owner can still serve the volume from its cache (B: C29).
 type Delete struct {
 	Vol   raid.VolumeID `json:"vol"`
 	Epoch raid.Epoch    `json:"epoch"`
 	Ver   uint64        `json:"ver"`
+
+	Mode   DeleteMode `json:"mode,omitempty"`    // this and the following: feature level 16
+	TimeMs int64      `json:"time_ms,omitempty"` // the cluster's time, if the volume goes to the trash
 }
 
 // CommandType returns the tag on the wire.
 func (*Delete) CommandType() string { return "delete" }
+
+func (c *Delete) needs() Capability {
+	if c.Mode != DeleteNormally || c.TimeMs != 0 {
+		return CapTrash
+	}
+	return capBase
+}
 
 func (c *Delete) apply(s *State, h Header) Result {
 	v, err := s.volumeAt(c.Vol, c.Epoch)
@@ -28,11 +39,21 @@ func (c *Delete) apply(s *State, h Header) Result {
 	if s.OwnerLives(v.Data) {
 		return void("volume %q is served by node %d: %w; release it first", v.Name, v.Data.Owner, ErrOwned)
 	}
+	if err := c.CheckMode(s); err != nil {
+		return Result{Err: err}
+	}
+	if err := c.CheckProtection(s); err != nil {
+		return Result{Err: err}
+	}
 	if err := c.CheckClones(s); err != nil {
 		return Result{Err: err}
 	}
 	if err := c.CheckGroups(s); err != nil {
 		return Result{Err: err}
+	}
+	if c.Trashes(s) {
+		s.moveToTrash(v, c.TimeMs)
+		return Result{Volume: c.Vol}
 	}
 	s.retireSubject(Subject{Vol: c.Vol})
 	s.Groups.dropVolume(c.Vol)

@@ -78,6 +78,8 @@ func (c *ExportSnapshot) check(s *State) error {
 	switch {
 	case err != nil:
 		return err
+	case v.Trash != nil:
+		return s.CheckNotTrashed(c.Vol)
 	case c.ID != s.NextVolume:
 		return fmt.Errorf("snapshot %q: %w", c.Name, errStale)
 	case CheckSlot(int(c.Slot)) != nil:

@@ -181,6 +181,8 @@ func (volumes volumeList) check(s *State) error {
 		switch v := s.Volume(vol); {
 		case v == nil:
 			return fmt.Errorf("volume %d: %w", vol, ErrNotFound)
+		case v.Trash != nil:
+			return s.CheckNotTrashed(vol)
 		case slices.Contains(volumes[:i], vol):
 			return fmt.Errorf("volume %q is named twice: %w", v.Name, ErrInvalid)
 		case v.SizeBytes() > MappedBytesMax:

@@ -186,6 +186,8 @@ func (c *Grow) apply(s *State, h Header) Result {
 		return void("grow: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
+	case v.Trash != nil && c.SizeBytes != v.SizeBytes():
+		return Result{Err: s.CheckNotTrashed(c.Vol)}
 	case c.SizeBytes%raid.BlockBytes != 0 || c.SizeBytes > maxVolumeBytes:
 		return void("size of %d bytes: a multiple of 4 KiB, at most %d: %w", c.SizeBytes, uint64(maxVolumeBytes), ErrInvalid)
 	case v.Pool != nil && c.SizeBytes > MappedBytesMax:

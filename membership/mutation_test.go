@@ -25,6 +25,9 @@ func TestMutationsOfTables(t *testing.T) {
 		"MOUNT_USED":    "TestAMountedValueIsInstalledOnlyOnce",
 		"MOUNT_HISTORY": "TestASecretThatAnEarlierReleaseReplacedIsNotMounted",
 
+		"DELETE_PROTECTED": "TestAProtectedVolumeIsNeverDeleted",
+		"DELETE_MODE":      "TestOnlyAPurgeRemovesAVolumeFromTheTrash",
+
 		"REPLICATION_LATE": "TestALateEditDoesNotRestoreAPeer",
 		"RECOVER_PEERS":    "TestRecoverySuspendsPeers",
 

@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"fmt"
 	"regexp"
 
@@ -38,7 +39,7 @@ func (c *VolumeRename) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {
 		return Result{Err: err}
 	}
-	if err := c.Valid(); err != nil {
+	if err := cmp.Or(c.Valid(), s.CheckNotTrashed(c.Vol)); err != nil {
 		return Result{Err: err}
 	}
 	v := s.Volume(c.Vol)

@@ -329,7 +329,7 @@ func (c *ReplicationEdit) apply(s *State, h Header) Result {
 		return void("a name without a link: %w", ErrInvalid)
 	}
 	r := c.edited(s)
-	if err := cmp.Or(c.checkGroup(s), r.check(s.FeatureLevel)); err != nil {
+	if err := cmp.Or(c.checkGroup(s), r.check(s.FeatureLevel), r.checkNoLinkInTrash(s)); err != nil {
 		return Result{Err: err}
 	}
 	var result Result

@@ -103,6 +103,8 @@ type snapshotJSON struct {
 	DefaultStrict    bool `json:"default_strict,omitempty"`    // feature level 13
 	AwaitedNodes     int  `json:"awaited_nodes,omitempty"`     // feature level 14
 
+	TrashSeconds int64 `json:"trash_seconds,omitempty"` // feature level 16
+
 	History  History   `json:"history,omitzero"`   // feature level 15
 	Discards []Discard `json:"discards,omitempty"` // feature level 15
 }
@@ -127,6 +129,7 @@ func (s *State) Snapshot() []byte {
 		ManualDefragment: s.Defaults.ManualDefragment,
 		DefaultStrict:    s.Defaults.Strict,
 		AwaitedNodes:     s.Defaults.AwaitedNodes,
+		TrashSeconds:     s.Defaults.TrashSeconds,
 	}
 	j.History = s.Recoveries.History
 	j.Discards = s.Recoveries.Discards
@@ -217,6 +220,7 @@ func Restore(data []byte) (*State, error) {
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
 		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, Strict: j.DefaultStrict,
 			AwaitedNodes:     j.AwaitedNodes,
+			TrashSeconds:     j.TrashSeconds,
 			ManualDefragment: j.ManualDefragment},
 		Shelves: j.Shelves, Groups: j.Groups,
 		Rooms: j.Rooms,

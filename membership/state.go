@@ -177,9 +177,8 @@ type Volume struct {
 	// the following fields need feature level 9.
 	Planned  *Migration `json:"round,omitempty"`
 	MovesFor MoveReason `json:"moves_for,omitempty"` // why the moves under way were planned
-	Dropped  bool       `json:"dropped,omitempty"`   // the moves under way end with the next epoch, without effect
-	Retries  uint8      `json:"retries,omitempty"`   // cutovers that failed because a destination disk was missing
-	Choice   Choice     `json:"choice,omitzero"`     // the disks that an operator has chosen for it
+	moveSetbacks
+	Choice Choice `json:"choice,omitzero"` // the disks that an operator has chosen for it
 
 	Pool *Pool `json:"pool,omitempty"` // nil: it is not thin, and never had a snapshot; feature level 9
 
@@ -192,7 +191,15 @@ type Volume struct {
 	Labels Labels  `json:"labels,omitempty"` // feature level 10
 	Origin *Origin `json:"origin,omitempty"` // nil: it is not a clone; feature level 10
 
+	Deletion
+
 	known *extentTotals // of Data.Extents
+}
+
+// moveSetbacks records what has gone wrong with a volume's migration.
+type moveSetbacks struct {
+	Dropped bool  `json:"dropped,omitempty"` // the moves under way end with the next epoch, without effect
+	Retries uint8 `json:"retries,omitempty"` // cutovers that failed because a destination disk was missing
 }
 
 // ID returns the volume's id.

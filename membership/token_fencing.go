@@ -48,12 +48,14 @@ func (s *State) unfenceable(v *Volume, c *VolumeDetach) Hosts {
 	return hosts
 }
 
-// forgetDetached keeps fence tokens from attaching a later host with the name of a removed one.
+// forgetDetached keeps fence tokens, and Undelete, from attaching a later host with the name of a
+// removed one.
 func (s *State) forgetDetached(host string) {
 	for _, v := range s.Volumes {
-		if v.Access.Detached.Named(host) != nil {
+		if v.Access.Detached.Named(host) != nil || (v.Trash != nil && v.Trash.Hosts.Named(host) != nil) {
 			w := *v
 			w.Access.Detached = v.Access.Detached.without(host)
+			w.Trash = v.Trash.withoutHosts(false, host)
 			s.putVolume(&w)
 		}
 	}

@@ -77,7 +77,11 @@ func objectsOf(st *membership.State, q *wire.AdminRequest) api.EventObjects {
 func describe(st *membership.State, q *wire.AdminRequest) string {
 	switch q.Kind {
 	case "delete", "scrub":
-		return "volume " + q.Kind + " " + st.VolumeName(q.Vol)
+		text := "volume " + q.Kind + " " + st.VolumeName(q.Vol)
+		if q.DeleteMode == membership.DeletePurge {
+			text += " --purge"
+		}
+		return text
 	case "snapshot":
 		return describeSnapshot(st.VolumeName(q.Vol), q.Snapshot)
 	case wire.KindPlanRewind:

@@ -141,6 +141,7 @@ type Capacity struct {
 	Overcommit       float64 `json:"overcommit" doc:"Provisioned divided by usable space"`
 	Layout           string  `json:"layout" doc:"The layout that free_bytes assumes"`
 	CanRebuild       bool    `json:"can_rebuild" doc:"A failed disk could be rebuilt on the other disks"`
+	TrashBytes       uint64  `json:"trash_bytes,omitempty" doc:"The part of the allocated space that is in the trash"`
 
 	NewVolume *VolumeOffer `json:"new_volume,omitempty" doc:"What a volume that is created now would get"`
 }

@@ -9,6 +9,7 @@ type Settings struct {
 	DefaultStrict string `json:"default_strict,omitempty" enum:"on,off" doc:"New volumes are strict"`
 
 	AutoDefragment string `json:"auto_defragment,omitempty" enum:"on,off" doc:"Defragment volumes on hard disks"`
+	TrashPeriod    string `json:"trash_period,omitempty" doc:"A duration such as 7d, or off. Omitted in a reply if off"`
 }
 
 // ClassAuto is the default class with which Clade chooses the class of each new volume.

@@ -56,6 +56,10 @@ type Volume struct {
 	NVMe        []NVMeAttachment  `json:"nvme,omitempty" doc:"Its attachments over NVMe/TCP"`
 	Reservation *Reservation      `json:"reservation,omitempty" doc:"Omitted unless an NVMe host is registered"`
 
+	Protected    bool   `json:"protected,omitempty" doc:"Every deletion fails"`
+	TrashSeconds int64  `json:"trash_seconds,omitempty" doc:"Its trash period. Omitted if a deletion is permanent"`
+	Trash        *Trash `json:"trash,omitempty" doc:"Present if it is in the trash"`
+
 	FragmentationPercent *int `json:"fragmentation_percent,omitempty" doc:"An estimate; omitted unless measured"`
 }
 
@@ -132,6 +136,9 @@ type VolumeUpdate struct {
 
 	FailureDomain string `json:"failure_domain,omitempty" enum:"rack,machine,node,disk" doc:"Shards migrate to fit it"`
 	Strict        *bool  `json:"strict,omitempty" doc:"Check the lease with the disks before each read"`
+
+	Protected   *bool  `json:"protected,omitempty" doc:"Make every deletion fail"`
+	TrashPeriod string `json:"trash_period,omitempty" doc:"A duration such as 7d, off, or default for the cluster's"`
 }
 
 // GrowthSpec describes a growth, for its dry run.
@@ -153,6 +160,9 @@ type DeleteOptions struct {
 	ID     uint64 `query:"id" doc:"Delete the volume only if it has this id"`
 
 	AfterClones bool `query:"after_clones" doc:"In a dry run: assume that its clones are deleted first"`
+
+	Purge     bool `query:"purge" doc:"Permanently delete a volume that is in the trash, and no other"`
+	SkipTrash bool `query:"skip_trash" doc:"Permanently delete a volume that would go to the trash"`
 }
 
 // Attachment is a host's permission to use a volume.
@@ -204,4 +214,5 @@ type ListOptions struct {
 	Label []string `query:"label,explode" doc:"Only volumes with all these labels, each KEY=VALUE or KEY"`
 	Limit int      `query:"limit" minimum:"1" doc:"At most this many. A shorter page is the last one"`
 	After string   `query:"after" doc:"Only volumes after this address, the last one of the previous page"`
+	Trash bool     `query:"trash" doc:"List the volumes in the trash, which are otherwise left out"`
 }

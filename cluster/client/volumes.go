@@ -49,9 +49,16 @@ func (c *Client) UpdateVolume(ctx context.Context, name string, change api.Volum
 	return call[*api.Volume](ctx, c, q)
 }
 
-// DeleteVolume deletes a volume and its snapshots.
+// DeleteVolume deletes a volume and its snapshots, or moves them to the trash if that has a period.
 func (c *Client) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
 	return remove(ctx, c, request{method: http.MethodDelete, path: path("volumes", name), options: opt})
+}
+
+// UndeleteVolume brings a volume back from the trash. name may also be the name that it had.
+func (c *Client) UndeleteVolume(ctx context.Context, name string, spec api.UndeleteSpec, opt api.ActionOptions) (
+	*api.Result, error) {
+	return call[*api.Result](ctx, c, request{method: http.MethodPost, path: path("volumes", name, "undelete"),
+		body: spec, options: opt, once: true})
 }
 
 // Attachments lists the hosts that are attached to a volume.

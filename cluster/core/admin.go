@@ -365,6 +365,8 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 	switch {
 	case mv == nil:
 		n.adminEnd(r, wire.Failed(errVolumeGone))
+	case mv.Trash != nil && r.Kind == "snapshot" && !allowedInTrash(r.Snapshot):
+		n.adminEnd(r, wire.Failed(n.group.State().CheckNotTrashed(r.Vol)))
 	case !n.group.State().OwnerLives(mv.Data):
 	case mv.Data.Owner != n.opt.ID:
 		if r.From == n.opt.ID {
@@ -394,74 +396,6 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 		default:
 			n.front.Control(v.Volume, r)
 			n.takeFront()
-		}
-	}
-}
-
-// deleteVolume is executed by the leader, which keeps the volume without an owner until it is
-// deleted (A.1 Delete's guard).
-func (n *Node) deleteVolume(a adminOpen, lead raid.NodeID) {
-	if lead != n.opt.ID {
-		if a.req.From == n.opt.ID {
-			n.peers.control(n.group.State(), lead, &wire.PeerMessage{Admin: &a.req})
-		}
-		return
-	}
-	mv := n.group.State().Volume(a.req.Vol)
-	if mv == nil {
-		out := wire.AdminReply{Volume: a.req.Vol}
-		if len(a.ids) == 0 {
-			out = wire.Failed(errVolumeGone)
-		}
-		n.adminEnd(a.req, out)
-		return
-	}
-	// Delete checks this too, but only after the owner has released the volume.
-	c, s := &membership.Delete{Vol: mv.ID()}, n.group.State()
-	err := c.CheckGroups(s)
-	if !a.req.DryRun || !a.req.AfterClones {
-		err = cmp.Or(c.CheckClones(s), err)
-	}
-	if err != nil {
-		n.leader.deleting = slices.DeleteFunc(n.leader.deleting, func(d deletion) bool { return d.vol == mv.ID() })
-		n.adminEnd(a.req, wire.Failed(err))
-		return
-	}
-	if a.req.DryRun {
-		n.adminEnd(a.req, wire.AdminReply{Volume: a.req.Vol})
-		return
-	}
-	if !n.leader.isDeleting(n.now, a.req.Vol) {
-		n.leader.deleting = append(n.leader.deleting, deletion{vol: a.req.Vol, until: n.now + adminTimeoutNs})
-	}
-	n.deletionStep(mv)
-}
-
-// deletionStep makes the owner release the volume, then proposes to delete it.
-func (n *Node) deletionStep(mv *membership.Volume) {
-	l := &n.leader
-	l.deleting = slices.DeleteFunc(l.deleting,
-		func(d deletion) bool { return n.now > d.until || n.group.State().Volume(d.vol) == nil })
-	if !n.leader.isDeleting(n.now, mv.Data.ID) {
-		return
-	}
-	d := mv.Data
-	if n.group.State().OwnerLives(d) {
-		m := wire.ReleaseVolume{Vol: d.ID, Epoch: d.Epoch}
-		if d.Owner == n.opt.ID {
-			n.vols.release(n.now, m)
-		} else {
-			n.peers.control(n.group.State(), d.Owner, &wire.PeerMessage{ReleaseVolume: &m})
-		}
-		return
-	}
-	id, err := n.ready.propose(&membership.Delete{Vol: d.ID, Epoch: d.Epoch, Ver: d.Ver})
-	if err != nil {
-		return
-	}
-	for i := range n.admin.open {
-		if a := &n.admin.open[i]; a.req.Kind == "delete" && !a.req.DryRun && a.req.Vol == d.ID {
-			a.ids = append(a.ids, id)
 		}
 	}
 }

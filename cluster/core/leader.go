@@ -27,6 +27,7 @@ type leaderDuty struct {
 	planNs   int64
 	deaths   []death // proofs not yet applied
 	deleting []deletion
+	trashNs  int64 // when trashStep is due
 	shelves  shelfDuty
 
 	ownerLost bool // a command that has just applied has left a volume without an owner
@@ -43,12 +44,6 @@ type leaderDuty struct {
 type death struct {
 	membership.NodeTerm
 	atNs int64
-}
-
-// deletion keeps a volume from getting an owner until it is deleted.
-type deletion struct {
-	vol   raid.VolumeID
-	until int64
 }
 
 const planEveryNs = 20 * ms
@@ -131,6 +126,7 @@ func (n *Node) leaderStep() {
 		return
 	}
 	n.revokeStep()
+	trashStep(n)
 	if n.now-l.planNs < planEveryNs {
 		return
 	}
@@ -405,11 +401,6 @@ func (n *Node) nodeTermMoved(id raid.NodeID) {
 	}
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
 	n.plan()
-}
-
-// isDeleting reports whether a volume is kept without an owner so that it can be deleted.
-func (l *leaderDuty) isDeleting(nowNs int64, id raid.VolumeID) bool {
-	return slices.ContainsFunc(l.deleting, func(d deletion) bool { return d.vol == id && nowNs <= d.until })
 }
 
 // nodeRemoved forgets a node that has left the cluster. Its id is never used again.

@@ -300,6 +300,12 @@ func (n *Node) applied(r *membership.Result) {
 			n.diskMoved(r.Disk)
 			n.copies.want(n.group.Applied(), &n.ready) // an older backup does not recognize the new disk
 		}
+	case "delete", "undelete", "set_protected":
+		n.leader.forgetDeletions(n.now, n.group.State())
+		if n.group.State().Volume(r.Volume) != nil {
+			n.copies.want(n.group.Applied(), &n.ready) // a recovery must not undo it
+			n.leader.ownerLost = n.leader.ownerLost || (r.Type == "delete" && n.leader.planner != nil)
+		}
 	case "move", "shelf_claim":
 		n.copies.want(n.group.Applied(), &n.ready) // the next step waits for these
 	case "control":

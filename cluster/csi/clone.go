@@ -141,7 +141,7 @@ func (a *api) giveUpCopy(ctx context.Context, o *order, v *report.VolumeStatus, 
 	now, err := a.listSnapshots(ctx, v)
 	unfit := !made && status.Code(why) == codes.FailedPrecondition
 	if err == nil && now.ClonedFrom == "" && !unfit && (made || now.Receiving != nil) {
-		err = a.delete(ctx, v)
+		err = a.delete(ctx, v, true)
 	}
 	switch err = errors.Join(err, a.dropCopySnapshot(ctx, o, v)); {
 	case err != nil:

@@ -169,7 +169,9 @@ func (a *api) volume(ctx context.Context, id string) (*report.LocalStatus, *repo
 		}
 		var found *report.VolumeStatus
 		for i := range s.Volumes {
-			if v := &s.Volumes[i]; v.Serial == id && found != nil {
+			if v := &s.Volumes[i]; v.Trash != nil { // to the orchestrator, it is deleted
+				continue
+			} else if v.Serial == id && found != nil {
 				return nil, nil, status.Errorf(codes.FailedPrecondition, "%s and %s both have the serial number %q", found.Address, v.Address, id)
 			} else if v.Serial == id {
 				found = v

@@ -104,6 +104,10 @@ func (c *controller) DeleteVolume(ctx context.Context, req *spec.DeleteVolumeReq
 		if err != nil {
 			return err
 		}
+		if v.Protected { // the cluster would refuse too, but only after the detach in delete
+			return status.Errorf(codes.FailedPrecondition, "%s is protected from deletion; to allow that: %s",
+				v.Address, refusal.Command("volume", "protect", v.Address, "off"))
+		}
 		if !unused {
 			return status.Errorf(codes.FailedPrecondition, "%s is in use by %s", v.Address, strings.Join(users(v), ", "))
 		}
@@ -113,13 +117,13 @@ func (c *controller) DeleteVolume(ctx context.Context, req *spec.DeleteVolumeReq
 		if err := a.keepsSnapshots(ctx, v); err != nil {
 			return err
 		}
-		return a.delete(ctx, v)
+		return a.delete(ctx, v, false)
 	}))
 }
 
 // delete deletes a volume that no host has. It returns when this node has heard of that, too: the leader answers the request, and a moment later
 // a new volume of the same name would be taken for the old one.
-func (a *api) delete(ctx context.Context, v *report.VolumeStatus) error {
+func (a *api) delete(ctx context.Context, v *report.VolumeStatus, skipTrash bool) error {
 	s, v, err := a.volume(ctx, v.Serial)
 	if err != nil {
 		return goneIsDone(err)
@@ -130,7 +134,8 @@ func (a *api) delete(ctx context.Context, v *report.VolumeStatus) error {
 	// The cluster would delete an attached volume. It refuses this detach if a host was attached after the status, which may lag.
 	err = a.changeAccess(ctx, s, v, &resources.AccessUpdate{Detach: true, Everybody: true})
 	if err == nil {
-		_, err = a.node.DeleteVolume(ctx, byID(v), resources.DeleteOptions{Force: true})
+		opt := resources.DeleteOptions{Force: true, SkipTrash: skipTrash && v.TrashSeconds > 0}
+		_, err = a.node.DeleteVolume(ctx, byID(v), opt)
 		err = a.translate(err)
 	}
 	return goneIsDone(err)
@@ -195,7 +200,7 @@ func (c *controller) ListVolumes(ctx context.Context, req *spec.ListVolumesReque
 		slices.SortFunc(s.Volumes, func(a, b report.VolumeStatus) int { return cmp.Compare(a.ID, b.ID) })
 		for i := range s.Volumes {
 			v := &s.Volumes[i]
-			if uint64(v.ID) < from {
+			if uint64(v.ID) < from || v.Trash != nil {
 				continue
 			}
 			if most := int(req.GetMaxEntries()); most > 0 && len(out.Entries) == most {

@@ -160,6 +160,9 @@ func (c *controller) provide(ctx context.Context, o *order, out *spec.CreateVolu
 		if err := a.fill(ctx, o, v, made); err != nil {
 			return err
 		}
+		if err := a.guardDeletion(ctx, o, v); err != nil {
+			return err
+		}
 		out.Volume = volumeOf(v)
 		return o.replication.start(ctx, a, v)
 	})
@@ -184,7 +187,7 @@ func (c *controller) findOrCreate(ctx context.Context, a *api, o *order) (v *rep
 		if refused != nil && !is(refused, refusal.Exists) { // the name is looked for once more: an earlier call may have taken the last room
 			return nil, false, a.tooLarge(ctx, o.size, refused)
 		}
-		if err := cmp.Or(o.replication.checkPeer(s), a.measure(ctx, o)); err != nil {
+		if err := cmp.Or(o.replication.checkPeer(s), o.checkDeletionGuards(s), a.measure(ctx, o)); err != nil {
 			return nil, false, err
 		}
 		slot, err := freeSlot(s)

@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"clade/cluster/admin/service"
 	"clade/cluster/core/report"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
@@ -26,6 +27,9 @@ type parameters struct {
 	clone     string // how a volume with a content source gets its data
 	claim     membership.Labels
 
+	protected   *bool
+	trashPeriod string
+
 	replication replicationParameters
 }
 
@@ -36,7 +40,8 @@ const defaultUnit = 64 << 10
 
 func parseParameters(given map[string]string) (*parameters, error) {
 	p := &parameters{claim: membership.Labels{}}
-	switches := map[string]**bool{"thin": &p.thin, "strict": &p.strict, encryptedKey: &p.encrypted}
+	switches := map[string]**bool{"thin": &p.thin, "strict": &p.strict, encryptedKey: &p.encrypted,
+		"protected": &p.protected}
 	for key, value := range given {
 		switch key {
 		case "layout":
@@ -57,7 +62,7 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			if p.diskClass = membership.DiskClass(value); p.diskClass.Specific() && p.diskClass.Valid() != nil {
 				return nil, fmt.Errorf("parameter class: %s", refusal.ForPeople(p.diskClass.Valid().Error()))
 			}
-		case "thin", "strict", encryptedKey:
+		case "thin", "strict", encryptedKey, "protected":
 			on, err := strconv.ParseBool(value)
 			if err != nil {
 				return nil, fmt.Errorf("parameter %s %q: write true or false", key, value)
@@ -68,6 +73,11 @@ func parseParameters(given map[string]string) (*parameters, error) {
 			if value != cloneCopy && value != cloneLinked && value != cloneFlatten {
 				return nil, fmt.Errorf("parameter clone %q: choose copy, linked or flatten", value)
 			}
+		case "trashPeriod":
+			if _, err := service.ParseTrashPeriod(0, value); err != nil {
+				return nil, fmt.Errorf("parameter trashPeriod: %s", refusal.ForPeople(err.Error()))
+			}
+			p.trashPeriod = value
 		case "className": // Kubernetes does not pass it on
 			p.claim[LabelClass] = value
 		default:
@@ -79,7 +89,7 @@ func parseParameters(given map[string]string) (*parameters, error) {
 				p.claim[label] = value
 			} else if !strings.HasPrefix(key, kubernetesKeys) {
 				return nil, fmt.Errorf("unknown parameter %q: there are layout, unit, domain, class, thin, clone, "+
-					"strict, encrypted, replicateTo and className", key)
+					"strict, encrypted, protected, trashPeriod, replicateTo and className", key)
 			}
 		}
 	}

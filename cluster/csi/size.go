@@ -97,6 +97,9 @@ func freeSlot(s *report.LocalStatus) (*int, error) {
 	case err == nil || slots.Coming():
 		return nil, nil //nolint:nilnil // the cluster chooses
 	}
+	if advice := s.Capacity.TrashAdvice(); advice != "" { // its volumes keep their slots
+		return nil, status.Errorf(codes.ResourceExhausted, "%s. Otherwise %v", advice, err)
+	}
 	return nil, status.Error(codes.ResourceExhausted, err.Error())
 }
 

@@ -237,7 +237,8 @@ func (c *controller) GetSnapshot(ctx context.Context, req *spec.GetSnapshotReque
 // listedVolumes keeps the volumes to ask for a list of snapshots. Each filter may be empty.
 func listedVolumes(all []report.VolumeStatus, id, source string) []report.VolumeStatus {
 	matching := slices.DeleteFunc(all, func(v report.VolumeStatus) bool {
-		return (source != "" && v.Serial != source) || (id != "" && !strings.HasPrefix(id, v.Serial+"@"))
+		return v.Trash != nil || (source != "" && v.Serial != source) ||
+			(id != "" && !strings.HasPrefix(id, v.Serial+"@"))
 	})
 	return slices.DeleteFunc(matching, func(v report.VolumeStatus) bool { return !worthAsking(&v, len(matching)) })
 }

@@ -21,7 +21,7 @@ func collectReplication(s *report.Status) (out []prometheus.Metric) {
 	}
 	for i := range s.Volumes {
 		r := s.Volumes[i].Replication
-		if r == nil {
+		if r == nil || s.Volumes[i].Trash != nil { // its lag must not raise an alert
 			continue
 		}
 		of := []string{"volume", r.Address, "peer", r.Peer, "role", r.Role}

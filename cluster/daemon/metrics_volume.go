@@ -50,6 +50,7 @@ func collectCapacity(s *report.Status) []prometheus.Metric {
 		bytes("clade_capacity_usable_bytes", "Space that volumes can hold: allocated plus free.", c.UsableBytes),
 		bytes("clade_capacity_allocated_bytes", "Space reserved for volumes and snapshots.", c.AllocatedBytes),
 		bytes("clade_capacity_written_bytes", "The part of the allocated space that holds data.", c.WrittenBytes),
+		bytes("clade_capacity_trash_bytes", "The part of the allocated space that is in the trash.", c.TrashBytes),
 		bytes("clade_capacity_provisioned_bytes", "Sum of the sizes of all volumes.", c.ProvisionedBytes),
 	}
 	if !c.Rebuild.Pending {

@@ -27,7 +27,7 @@ var withoutDryRun = map[string][]string{
 	"it changes a setting that can be changed back": {"disk set", "jumbo-frames", "migration", "rebalance off",
 		"volume auto-defragment", "alert set",
 		"shelf auto", "volume default-access", "volume default-class", "volume domain", "volume label",
-		"volume strict", "volume default-strict",
+		"volume strict", "volume default-strict", "volume protect", "volume trash",
 		"volume limit", "volume rename", "peer set", "node set", "rack prefer", "handoff"},
 	"it serves another program": {"serve", "csi", "fence", "backup agent", "initiator nbd", "host follow",
 		"host server"},

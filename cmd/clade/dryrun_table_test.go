@@ -25,6 +25,21 @@ var dryRunStories = map[string]struct {
 	"groups":      {threeDisks, groupStages},
 	"replication": {newSites, replicationStages},
 	"backups":     {threeDisks, backupStages},
+	"trash":       {threeDisks, trashStages},
+}
+
+var trashStages = []stage{
+	{at: "n1", prepare: running("n1", "volume trash 1h", "volume create db --size 1MiB", "volume create os --size 1MiB",
+		"volume protect os"), actions: []action{
+		refused("volume delete os --yes --force", "DELETE /v1/volumes/os"),
+		refused("volume undelete db", "POST /v1/volumes/db/undelete"),
+		refused("volume delete db --yes --purge", ""),
+		accepted("volume delete db --yes", "DELETE /v1/volumes/db"),
+		refused("volume undelete db --name os", `POST /v1/volumes/db/undelete {"name":"os"}`),
+		accepted("volume undelete db", "POST /v1/volumes/db/undelete"),
+		accepted("volume delete db --yes", ""),
+		accepted("volume delete db --yes --purge", ""),
+	}},
 }
 
 var volumeStages = []stage{

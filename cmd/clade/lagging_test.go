@@ -45,7 +45,8 @@ var staleCommands = []string{
 	"volume clone db x", "volume clone db@a x", "volume create x --from db@a", "volume flatten db",
 	"volume defragment db", "volume migrate db --disks 1,2", "volume scrub db", "volume widen db",
 	"volume force db --confirm db", "volume import $WORK/image keep", "handoff db n2",
-	"volume clear-reservation db --force",
+	"volume clear-reservation db --force", "volume protect db", "volume trash 1h --volume db",
+	"volume undelete db", "volume delete db --purge --yes",
 
 	"snapshot create db b", "snapshot delete db@a --yes", "snapshot rollback db@a --yes", "snapshot keep db@a",
 	"snapshot export db@a", "snapshot unexport db@a", "snapshot schedule db --daily 1", "snapshot send db@a",
@@ -79,6 +80,7 @@ var otherChanges = []string{
 	"volume create x --size 1MiB --thin --layout 1+0 --dry-run", "volume auto-defragment off",
 	"volume default-access open", "volume default-class auto", "volume default-strict off", "shelf add 8 --no-wait",
 	"shelf auto off", "jumbo-frames off", "migration pause", "migration resume", "migration fast",
+	"volume trash off",
 	"migration priority hosts", "rebalance on", "rebalance off", "token create x --role read", "peer invite",
 	"node invite", "host add x --nqn nqn.x --replace", "host add y --mac 02:00:00:00:00:02 --dry-run",
 	"disk add $WORK/x --size 64MiB --dry-run", "site off --dry-run", "alert set --webhook off",

@@ -30,6 +30,9 @@ var properties = map[string]struct {
 	"Thin":      {"", func(v report.VolumeStatus) any { return v.Thin }},
 	"Disks":     {"", func(v report.VolumeStatus) any { return v.ChosenDisks }},
 
+	"Protected":   {"", func(v report.VolumeStatus) any { return v.Protected }},
+	"TrashPeriod": {"", func(v report.VolumeStatus) any { return v.TrashSeconds }},
+
 	"FailureDomain": {"clone group-db restored", func(v report.VolumeStatus) any { return v.Domain }},
 }
 
@@ -58,7 +61,7 @@ func TestEveryPropertyHasARow(t *testing.T) {
 // createUnusual creates a volume whose properties differ from the defaults.
 var createUnusual = []string{"host add web --mac 02:01:00:00:00:01",
 	"volume create db --size 4MiB --strict --unit 16KiB --label a=b --macs 3 --attach web --disks 1 --domain disk",
-	"volume limit db --iops 777"}
+	"volume limit db --iops 777", "volume protect db", "volume trash 1h --volume db"}
 
 func checkInheritance(t *testing.T, kind string, source, derived report.VolumeStatus) {
 	t.Helper()

@@ -25,6 +25,8 @@ var commandRoutes = map[string]string{
 	"volume clone": "POST volumes/{name}/clones", "volume flatten": "PUT volumes/{name}/flatten",
 	"volume migrate": "PUT volumes/{name}/migration", "volume scrub": "POST volumes/{name}/scrub",
 	"volume default-strict": "GET settings", "volume strict": "PATCH volumes/{name}",
+	"volume protect": "PATCH volumes/{name}", "volume trash": "GET settings",
+	"volume undelete":       "POST volumes/{name}/undelete",
 	"volume default-class":  "GET settings",
 	"volume default-access": "GET settings", "volume domain": "PATCH volumes/{name}",
 

@@ -71,7 +71,7 @@ func testCluster(t *testing.T, b *browser) {
 		{"attach", c.attach}, {"snapshots", c.snapshots}, {"clones", c.clones},
 		{"delete", c.delete}, {"groups", c.groups}, {"drain", c.drain}, {"racks", c.racks},
 		{"remove a host", c.removeHost}, {"replace a disk", c.replaceDisk}, {"evacuate a disk", c.evacuateDisk},
-		{"layout", c.layout},
+		{"layout", c.layout}, {"trash", c.trash},
 	} {
 		if !t.Run(task.name, task.run) {
 			return // each task builds on the one before

@@ -18,6 +18,7 @@ export function overviewPage(s) {
   /** @param {string} at @param {string} text */
   const more = (at, text) => el("a", { href: `#/${at}` }, text);
   const first = s.volumes
+    .filter((v) => !v.trash)
     .toSorted((a, b) => severity(a.health) - severity(b.health) || iops(b) - iops(a))
     .slice(0, fewVolumes);
   const columns = volumeColumns(s)
@@ -121,6 +122,7 @@ function capacity(c, diskClass) {
       ["Written", bytes(c.written_bytes), "written"],
       ["Allocated", bytes(c.allocated_bytes), "allocated"],
       ["Free", bytes(c.free_bytes)],
+      c.trash_bytes > 0 && ["In the trash", bytes(c.trash_bytes)],
       ["Raw", bytes(c.raw_bytes)],
       ["Provisioned", bytes(c.provisioned_bytes)],
       ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"],

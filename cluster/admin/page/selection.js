@@ -80,7 +80,9 @@ function deleteAll(volumes) {
     verb: "Delete",
     dryRun: true,
     confirm: `delete ${volumes.length}`,
-    text: "This cannot be undone.",
+    text: volumes.every((v) => v.trash_seconds)
+      ? "You can undelete them while they are in the trash."
+      : "This cannot be undone.",
     force: "Delete the volumes although they are in use",
     cli: (i) => clade("volume", "delete", ...volumes.map((v) => v.address), i.force && "--force"),
     run: (i, dry) =>

@@ -13,6 +13,7 @@ import { migration, problem, progress } from "./problems.js";
 import { changeDomain } from "./racks.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
 import { reservationCard } from "./reservation.js";
+import { deletionFact, toggleProtection, trashedSummary } from "./trash.js";
 import * as change from "./volume_actions.js";
 import { iops, limitText, meanLatency, spaceTone, throughput } from "./volumes.js";
 import {
@@ -44,6 +45,13 @@ export function volumePage(s, which) {
   /** @param {report.Problem} p */
   const about = (p) => `${p.key}-`.startsWith(`volume-${v.id}-`) || p.key === `replication-${v.id}`;
   const labels = Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`);
+  const findings = el(
+    "section",
+    { id: "problems" },
+    s.problems.filter(about).map((p) => problem(s, p, "problem")),
+    s.notices.filter(about).map((p) => problem(s, p, "notice")),
+  );
+  if (v.trash) return [trashedSummary(v), findings, inProgress(s, v), disks(s, v)];
   return [
     el(
       "section",
@@ -66,6 +74,7 @@ export function volumePage(s, which) {
           replicateButton(s, v),
           action("Rename", () => change.rename(v)),
           action("Hand off", () => change.handOff(s, v)),
+          action(v.protected ? "Unprotect" : "Protect", () => toggleProtection(v)),
           action("Delete", () => change.deleteVolume(v), "plain danger"),
         ),
       ),
@@ -78,12 +87,7 @@ export function volumePage(s, which) {
           "IOPS count AoE frames and NVMe commands. The QoS limit counts the frames of a large request as one.",
         ),
     ),
-    el(
-      "section",
-      { id: "problems" },
-      s.problems.filter(about).map((p) => problem(s, p, "problem")),
-      s.notices.filter(about).map((p) => problem(s, p, "notice")),
-    ),
+    findings,
     inProgress(s, v),
     spaceCard(v),
     replicationCard(v),
@@ -106,6 +110,7 @@ function summary(s, v) {
     ["Size", [bytes(v.size_bytes), v.thin && quiet(" thin")]],
     ["Layout", v.next_layout ? `${v.layout} → ${v.next_layout}` : v.layout],
     v.strict && ["Reads", "strict"],
+    deletionFact(v),
     s.racks && [
       "Failure domain",
       [v.domain, v.in_rack && quiet(` ${v.in_rack.shards} shards in rack ${v.in_rack.rack}`)],

@@ -287,7 +287,7 @@ export const deleteVolume = (v) =>
     verb: "Delete volume",
     dryRun: true,
     confirm: nameOf(v),
-    text: "This cannot be undone.",
+    text: v.trash_seconds ? "You can undelete it while it is in the trash." : "This cannot be undone.",
     force: "Delete the volume although it is in use",
     cli: (i) => clade("volume", "delete", v.address, force(i)),
     run: async (i, dry) => {

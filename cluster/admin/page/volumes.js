@@ -5,6 +5,7 @@ import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
 import { selectColumn, selectionTools } from "./selection.js";
 import { classesMatter } from "./classes.js";
+import { trashCard } from "./trash.js";
 import { createVolume } from "./volume_actions.js";
 import {
   action,
@@ -175,8 +176,8 @@ const addressRank = (v) => parseInt(v.address.slice(1)) * 256 + Number(v.address
 
 /** @param {Status} s */
 export function volumesPage(s) {
-  const volumes = s.volumes.toSorted((a, b) => addressRank(a) - addressRank(b));
-  return card(
+  const volumes = s.volumes.filter((v) => !v.trash).toSorted((a, b) => addressRank(a) - addressRank(b));
+  const list = card(
     "volumes",
     ["Volumes ", quiet(String(volumes.length))],
     [
@@ -192,4 +193,5 @@ export function volumesPage(s) {
       { key: (v) => v.address, empty: noVolumes(), text: searchText },
     ),
   );
+  return [list, trashCard(s)];
 }

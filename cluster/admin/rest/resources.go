@@ -56,6 +56,7 @@ func (p NodePath) ref() service.NodeRef { return service.NodeRef(p) }
 // out those that only a node can serve.
 func Routes(s *service.Service) []Route {
 	r := newRouter()
+	r.adviseTrash = s.AdviseTrash
 	healthRoutes(r, s)
 	volumeRoutes(r, s)
 	maintenanceRoutes(r, s)
@@ -141,6 +142,15 @@ func volumeRoutes(r *router, s *service.Service) {
 			api.DeleteOptions
 		}) (int, *api.Result, error) {
 			return deleted(s.DeleteVolume(ctx, in.Name, in.DeleteOptions))
+		})
+	handle(r, endpoint{"POST /v1/volumes/{name}/undelete", "undeleteVolume",
+		"Bring a volume back from the trash; it can also be given by the name that it had", statusOK},
+		func(ctx context.Context, in *struct {
+			VolumePath
+			api.ActionOptions
+			Body *api.UndeleteSpec
+		}) (int, *api.Result, error) {
+			return ok(s.UndeleteVolume(ctx, in.Name, *cmp.Or(in.Body, &api.UndeleteSpec{}), in.ActionOptions))
 		})
 	handle(r, endpoint{"GET /v1/volumes/{name}/attachments", "listAttachments",
 		"List the hosts that are attached to a volume", statusOK},

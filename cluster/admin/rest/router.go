@@ -40,6 +40,8 @@ type router struct {
 	huma.Adapter
 	api    huma.API
 	routes []Route
+
+	adviseTrash func(context.Context, *api.Error) *api.Error // may be nil
 }
 
 func newRouter() *router {
@@ -139,8 +141,14 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 		BodyReadTimeout: -1, // checkInput has read it
 		MaxBodyBytes:    -1,
 	}
+	// On the other routes, no_room means that a table is full.
+	allocates := strings.HasPrefix(path, "/v1/volumes") || strings.HasPrefix(path, "/v1/group") ||
+		strings.HasPrefix(path, "/v1/disks/")
 	huma.Register(r.api, op, func(ctx context.Context, in *In) (*response[Out], error) {
 		status, body, err := serve(ctx, in)
+		if err != nil && allocates && r.adviseTrash != nil {
+			return nil, r.adviseTrash(ctx, service.AsError(err))
+		}
 		if err != nil {
 			return nil, service.AsError(err)
 		}

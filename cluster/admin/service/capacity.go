@@ -67,6 +67,6 @@ func capacityOf(c *report.Capacity) *api.Capacity {
 		RawBytes: c.RawBytes, UsableBytes: c.UsableBytes, ParityBytes: c.ParityBytes, UnusableBytes: c.UnusableBytes,
 		AllocatedBytes: c.AllocatedBytes, FreeBytes: c.FreeBytes, WrittenBytes: c.WrittenBytes,
 		ProvisionedBytes: c.ProvisionedBytes, Overcommit: c.Overcommit, Layout: c.Layout,
-		CanRebuild: c.Rebuild.Possible,
+		CanRebuild: c.Rebuild.Possible, TrashBytes: c.TrashBytes,
 	}
 }

@@ -105,7 +105,8 @@ func checkDetached(v *report.VolumeStatus, force bool, command []any) ([]string,
 func DiscardOptions(v *report.VolumeStatus) api.DeleteOptions {
 	_, open := openClients(v, true)
 	connected := slices.ContainsFunc(v.NVMe, func(x api.NVMeAttachment) bool { return len(x.Paths) > 0 })
-	return api.DeleteOptions{ID: uint64(v.ID), Force: len(v.NVMe) > 0 && !connected && len(open) == 0}
+	return api.DeleteOptions{ID: uint64(v.ID), Force: len(v.NVMe) > 0 && !connected && len(open) == 0,
+		SkipTrash: v.TrashSeconds > 0}
 }
 
 // openClients returns the clients that a command would cut off, and the address that they use. A

@@ -26,6 +26,9 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 	if st.Cluster.DefaultStrict {
 		out.DefaultStrict = "on"
 	}
+	if st.Cluster.TrashSeconds > 0 {
+		out.TrashPeriod = TrashPeriodText(st.Cluster.TrashSeconds)
+	}
 	out.JumboFrames = "off"
 	if usesJumboFrames(&st.Cluster) {
 		out.JumboFrames = "on"
@@ -39,6 +42,10 @@ func (s Settings) Get(ctx context.Context) (*api.Settings, error) {
 
 // Update changes the settings that are not empty, and returns all of them.
 func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Settings, error) {
+	trash, err := ParseTrashPeriod(0, cmp.Or(change.TrashPeriod, api.TrashOff))
+	if err != nil {
+		return nil, err
+	}
 	if change.JumboFrames == "on" {
 		if err := s.checkJumboFrames(ctx); err != nil {
 			return nil, err
@@ -80,7 +87,21 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 			return nil, err
 		}
 	}
+	if change.TrashPeriod != "" {
+		if err := s.setTrashPeriod(ctx, trash); err != nil {
+			return nil, err
+		}
+	}
 	return s.Get(ctx)
+}
+
+// setTrashPeriod accepts "off" at every feature level, because the trash is off then.
+func (s Settings) setTrashPeriod(ctx context.Context, c *membership.SetTrashPeriod) error {
+	st, err := s.cluster.withoutVolumes().latest(ctx)
+	if err == nil && st.Cluster.TrashSeconds != c.Seconds {
+		_, err = s.cluster.propose(ctx, c)
+	}
+	return err
 }
 
 func (s Settings) setDefaultClass(ctx context.Context, class string) error {

@@ -49,7 +49,7 @@ func contentsOf(st *Status, state *membership.State, peer string) (*siteContents
 		v := &st.Cluster.Volumes[i]
 		x := v.Replication
 		e, hasEnded := c.ended[v.ID]
-		if !hasEnded && (x == nil || x.Peer != peer) {
+		if v.Trash != nil || (!hasEnded && (x == nil || x.Peer != peer)) {
 			continue
 		}
 		linked[v.ID] = x != nil
@@ -71,7 +71,7 @@ func contentsOf(st *Status, state *membership.State, peer string) (*siteContents
 			fail(api.CodeNotFound, "see: clade replication status", "no volume is replicated with %s", peer))
 	}
 	for _, v := range state.Volumes {
-		if !linked[v.ID()] {
+		if !linked[v.ID()] && v.Trash == nil {
 			c.others = append(c.others, v.Name)
 		}
 	}

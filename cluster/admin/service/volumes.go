@@ -3,16 +3,12 @@ package service
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"maps"
 	"strings"
 	"time"
 
-	"github.com/dustin/go-humanize"
-
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -28,7 +24,11 @@ func (s *Service) Volumes(ctx context.Context, opt api.ListOptions) ([]api.Volum
 	if err != nil {
 		return nil, err
 	}
-	selected, err := SelectStatus(st.Cluster.Volumes, opt)
+	listed, trashed := report.SplitTrash(st.Cluster.Volumes)
+	if opt.Trash {
+		listed = trashed
+	}
+	selected, err := SelectStatus(listed, opt)
 	if err != nil {
 		return nil, err
 	}
@@ -57,6 +57,7 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication, Group: v.Group, Backups: v.Backups,
 	}
 	out.Class, out.ClassNamed = string(v.Class), v.ClassNamed
+	out.Protected, out.TrashSeconds, out.Trash = v.Protected, v.TrashSeconds, v.Trash
 	for _, id := range v.OutsideClass {
 		out.OutsideClass = append(out.OutsideClass, uint32(id))
 	}
@@ -131,6 +132,17 @@ func updateCommands(st *Status, v *report.VolumeStatus, change api.VolumeUpdate)
 			return nil, err
 		}
 		commands = append(commands, &membership.VolumeRename{Vol: v.ID, Name: change.Name})
+	}
+	if change.Protected != nil {
+		c := &membership.SetProtected{Vol: v.ID, On: *change.Protected, Seen: st.Cluster.Applied}
+		commands = append(commands, c)
+	}
+	if change.TrashPeriod != "" {
+		c, err := ParseTrashPeriod(v.ID, change.TrashPeriod)
+		if err != nil {
+			return nil, err
+		}
+		commands = append(commands, c)
 	}
 	if l := change.Limit; l != nil {
 		limit := membership.Limit{IOPS: *cmp.Or(l.IOPS, new(uint32)), MBps: *cmp.Or(l.MBps, new(float64))}
@@ -242,51 +254,4 @@ func (s *Service) handOff(ctx context.Context, c *membership.Handoff) error {
 		return fail(api.CodeUnfinished, "see: clade status", "the handoff of volume %s has not finished", v.Name)
 	}
 	return err
-}
-
-// DeleteVolume deletes a volume with its snapshots.
-func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
-	st, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
-	if err != nil {
-		return nil, err
-	}
-	if opt.ID != 0 && opt.ID != uint64(v.ID) {
-		return nil, fail(api.CodeNotFound, "", "volume %s has id %d, not %d", v.Name, v.ID, opt.ID)
-	}
-	if opt.AfterClones && !opt.DryRun {
-		return nil, invalid("after_clones is an option of a dry run")
-	}
-	if err := CheckNoClones("volume "+v.Name, v.Clones); err != nil && !opt.AfterClones {
-		return nil, err
-	}
-	result := newResult(opt.DryRun, fmt.Sprintf("Volume %s (%s, %s) and all its data will be permanently deleted.",
-		v.Name, v.Address, humanize.IBytes(v.SizeBytes)))
-	if v.Space != nil && v.Space.Snapshots > 0 {
-		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) are deleted too.", v.Space.Snapshots))
-	}
-	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
-		return nil, err
-	}
-	if warning := DeletionWarning(v); warning != "" {
-		result.Warnings = append(result.Warnings, warning)
-	}
-	if len(v.Attached) > 0 {
-		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
-	}
-	err = s.cluster.checkClosed(ctx, v, opt.Force, result, "volume", "delete", v.Address)
-	// A leader of an older release has no dry run, but checks nothing more than the above.
-	if err != nil || (opt.DryRun && !membership.CapDryRun.At(st.Cluster.FeatureLevel)) {
-		return result, err
-	}
-	_, err = s.cluster.act(ctx, wire.AdminRequest{Kind: "delete", Vol: v.ID, AfterClones: opt.AfterClones}, result)
-	if err != nil || opt.DryRun {
-		return result, err
-	}
-	// The leader has deleted the volume, but this node may still list it.
-	deleted := func(st *Status) bool { return st.volumeByID(v.ID) == nil }
-	_, gone, err := s.cluster.about(api.VolumeByID(uint64(v.ID))).await(ctx, visibleWait, deleted)
-	if err == nil && !gone {
-		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
-	}
-	return result, err
 }

@@ -42,7 +42,9 @@ func newHistory(all []backup.Series, of backup.Backup, status *report.Status) hi
 		h.site = *backup.SiteOf(status)
 		h.site.Repository = repository
 		for i, v := range status.Volumes {
-			h.volumes[v.Serial] = backup.SettingsOf(&status.Volumes[i])
+			if v.Trash == nil {
+				h.volumes[v.Serial] = backup.SettingsOf(&status.Volumes[i])
+			}
 		}
 	}
 	return h

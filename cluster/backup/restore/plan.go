@@ -93,7 +93,22 @@ func NewPlan(ctx context.Context, c Cluster, q Request) (_ *Plan, err error) {
 	p.planHosts()
 	p.planDefaults()
 	p.noteOmissions()
+	p.noteTrash()
 	return p, p.planBackupSchedules(ctx)
+}
+
+// noteTrash points out the originals that are still in the trash. They are newer than any backup,
+// and keep their addresses.
+func (p *Plan) noteTrash() {
+	_, trashed := report.SplitTrash(p.status.Volumes)
+	for _, m := range p.members() {
+		for i := range trashed {
+			if v := &trashed[i]; v.Serial == m.source.Serial {
+				p.warn("the original of %s is still in the trash, and keeps the address %s; to get it back instead: %s",
+					v.Trash.Name, v.Address, refusal.Command("volume", "undelete", v.Name))
+			}
+		}
+	}
 }
 
 // viableJobs yields the jobs that have not failed.

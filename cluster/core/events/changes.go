@@ -211,6 +211,7 @@ func (d *diff) volumes() {
 		case was == nil:
 			d.addVolume(api.EventVolumeCreated, v, "was created").By = api.ByOperator
 		case was != v:
+			d.trash(was, v)
 			d.owner(was, v)
 			d.history(was, v)
 			d.redundancy(was, v)
@@ -221,9 +222,23 @@ func (d *diff) volumes() {
 	}
 	for _, v := range before {
 		if d.s.Volume(v.ID()) == nil {
-			d.addVolume(api.EventVolumeDeleted, v, "was deleted").By = api.ByOperator
+			if v.Trash != nil {
+				d.addVolume(api.EventVolume, v, "has left the trash, and is permanently deleted")
+			} else {
+				d.addVolume(api.EventVolumeDeleted, v, "was deleted").By = api.ByOperator
+			}
 			delete(d.moved, v.ID())
 		}
+	}
+}
+
+// trash adds the event of a volume that has entered or left the trash.
+func (d *diff) trash(was, v *membership.Volume) {
+	switch {
+	case was.Trash == nil && v.Trash != nil:
+		d.addVolume(api.EventVolumeDeleted, was, "was deleted, and is in the trash as %s", v.Name).By = api.ByOperator
+	case was.Trash != nil && v.Trash == nil:
+		d.addVolume(api.EventVolumeCreated, v, "was undeleted").By = api.ByOperator
 	}
 }
 

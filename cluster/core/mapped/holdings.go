@@ -104,7 +104,7 @@ func holdKind(v *Volume, s *blockmap.Snapshot, link *blockmap.Link, expendable w
 		return wire.HoldCloned
 	case v.Conf.ExportOf(s.ID) != nil:
 		return wire.HoldExported
-	case expendable != 0:
+	case expendable != 0 && v.Conf.Trash == nil: // full disks take nothing from the trash
 		return expendable
 	case s.Flags&blockmap.Received != 0 || (link.Role == blockmap.Replica && link.Pins(s.ID)):
 		return wire.HoldReceived

@@ -56,7 +56,8 @@ func (m *Map) Short() bool {
 		return m.short()
 	}
 	unchanged := slices.ContainsFunc(m.upkeep.have.Snapshots, func(s blockmap.Snapshot) bool { return s.Same })
-	return !m.Receiving() && !m.Replica() && !m.reclaim.copying && (m.reclaim.wroteNs != 0 || !unchanged)
+	closed := m.Receiving() || m.Replica() || m.reclaim.copying || m.v.Conf.Trash != nil
+	return !closed && (m.reclaim.wroteNs != 0 || !unchanged)
 }
 
 // NearlyFull reports whether the pool has to grow now, and not merely in advance.

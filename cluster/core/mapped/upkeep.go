@@ -114,7 +114,7 @@ func (v *Volume) Maintain() {
 		m.Member.reconcile(&u.have)
 		v.Space = v.report()
 		switch {
-		case u.busy, v.prunePoints(), m.Replica():
+		case u.busy, v.Conf.Trash != nil, v.prunePoints(), m.Replica():
 		default:
 			v.followSchedule()
 		}

@@ -27,6 +27,8 @@ type Capacity struct {
 	AllocatedBytes uint64 `json:"allocated_bytes"` // reserved for volumes and snapshots, written or not
 	FreeBytes      uint64 `json:"free_bytes"`      // what volumes of Layout can still allocate
 	WrittenBytes   uint64 `json:"written_bytes"`   // the part of the allocated space that holds data
+	// The part of the allocated space that volumes in the trash hold.
+	TrashBytes uint64 `json:"trash_bytes,omitempty"`
 
 	ProvisionedBytes uint64  `json:"provisioned_bytes"` // the sizes of all volumes, as hosts see them
 	Overcommit       float64 `json:"overcommit"`        // provisioned / usable; above 1 the disks can fill up
@@ -47,6 +49,9 @@ func (c *Capacity) Text() string {
 		humanize.IBytes(c.WrittenBytes), humanize.IBytes(c.FreeBytes), humanize.IBytes(c.ProvisionedBytes))
 	if c.Overcommit > 1 {
 		text += fmt.Sprintf(", overcommitted %.2fx", c.Overcommit)
+	}
+	if c.TrashBytes > 0 {
+		text += "; " + humanize.IBytes(c.TrashBytes) + " in the trash"
 	}
 	return text
 }
@@ -80,6 +85,7 @@ func addCapacity(w *View, out *Status) {
 		c.AllocatedBytes += x.AllocatedBytes
 		c.WrittenBytes += x.WrittenBytes
 		c.ProvisionedBytes += x.SizeBytes
+		c.TrashBytes += x.trashBytes()
 		taken += x.DisksBytes
 	}
 	layout, domain := typicalLayout(w.State, disks)

@@ -82,6 +82,7 @@ func (w *View) classCapacity(out *Status, class membership.DiskClass) (c Capacit
 		part := func(bytes uint64) uint64 { return uint64(float64(bytes) * share) }
 		c.AllocatedBytes += part(x.AllocatedBytes)
 		c.WrittenBytes += part(x.WrittenBytes)
+		c.TrashBytes += part(x.trashBytes())
 		taken += part(x.DisksBytes)
 		present[x.Address] = share > 0
 		if x.Class == class {

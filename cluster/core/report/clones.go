@@ -49,7 +49,8 @@ func (w *View) origins(out *Status) {
 		return v.Origin != nil && w.State.Volume(v.Origin.Parent) != nil
 	}))
 	for i, v := range w.State.Volumes {
-		out.Volumes[i].Clones = clones[v.ID()].Names()
+		live, trashed := clones[v.ID()].SplitTrashed()
+		out.Volumes[i].Clones, out.Volumes[i].TrashedClones = live.Names(), trashed.Names()
 		out.Volumes[i].Strict = v.Strict
 		if v.Pool != nil && v.Pool.CopyOf != (membership.UUID{}) {
 			out.Volumes[i].CopyOf = hex.EncodeToString(v.Pool.CopyOf[:])
@@ -181,7 +182,7 @@ func (s *Status) cloneProblems(state *membership.State) {
 		case o.Unavailable == "":
 		case o.culprit == nil:
 			s.add(volumeKey(v.ID)+"-origin", "copy what can be read, or restore the volume from a backup; then: "+
-				refusal.Command("volume", "delete", v.Address),
+				v.DeleteCommand(),
 				"clone %s (%s) has LOST the blocks that it never wrote%s: %s", v.Address, v.Name,
 				alsoClones(clones.Descendants(v.ID)), o.Unavailable).urgent()
 		case !v.Served(): // none of its blocks can be read, which is its own problem

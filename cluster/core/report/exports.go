@@ -45,7 +45,7 @@ func (s *Status) receivingNotice(v *VolumeStatus) {
 	if from := v.Space.copyFrom; from != "" {
 		do = "an interrupted copy resumes automatically. If the log says that it was discarded, start it again: " +
 			refusal.Command("volume", "create", v.Name, "--from", from+"@SNAPSHOT") + "; to abort it: " +
-			refusal.Command("volume", "delete", v.Address)
+			v.DeleteCommand()
 	}
 	s.inform(volumeKey(v.ID)+"-receiving", do,
 		"volume %s (%s) is receiving a snapshot or a backup: hosts can neither read nor write it until the copy "+

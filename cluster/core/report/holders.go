@@ -56,10 +56,12 @@ var holderKinds = [wire.HoldKinds + 1]struct{ kind, noun, command string }{
 // holders lists what holds space in the whole cluster, in the order of release.
 func (w *View) holders(out *Status) []Holder {
 	list := []Holder{}
-	var migrations []Holder
+	var migrations, trash []Holder
 	for i, v := range w.State.Volumes {
 		x := &out.Volumes[i]
-		if r := w.ownerReport(i); r != nil && r.Pool != nil {
+		if x.Trash != nil {
+			trash = append(trash, trashHolder(x))
+		} else if r := w.ownerReport(i); r != nil && r.Pool != nil {
 			for _, h := range r.Pool.Holds {
 				if h.Kind != 0 && h.Kind <= wire.HoldKinds { // a later release may know more
 					holder := holderOf(x, h)
@@ -80,7 +82,7 @@ func (w *View) holders(out *Status) []Holder {
 	slices.SortStableFunc(list, func(a, b Holder) int {
 		return cmp.Or(cmp.Compare(a.order.Kind, b.order.Kind), cmp.Compare(a.order.OldestMs, b.order.OldestMs))
 	})
-	list = append(list, migrations...)
+	list = append(append(list, trash...), migrations...)
 	for i := range out.Disks {
 		if d := &out.Disks[i]; d.KeepsMiB > 0 {
 			list = append(list, Holder{Kind: "orphaned", Bytes: d.KeepsMiB << 20, Released: ReleasedNever,
@@ -143,7 +145,9 @@ func groupAdvice(groups *membership.Groups, vol raid.VolumeID, pool *wire.PoolRe
 // holderAdvice names the largest holders that an operator can release, or returns "".
 func (c *Capacity) holderAdvice() string {
 	const most = 3
-	largest := slices.DeleteFunc(slices.Clone(c.Holders), func(h Holder) bool { return h.Do == "" || h.Bytes == 0 })
+	largest := slices.DeleteFunc(slices.Clone(c.Holders), func(h Holder) bool {
+		return h.Do == "" || h.Bytes == 0 || h.Kind == holderTrash // see trashFirst
+	})
 	slices.SortStableFunc(largest, func(a, b Holder) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	var texts []string
 	for _, h := range largest[:min(len(largest), most)] {

@@ -43,6 +43,7 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 		out.Volumes = append(out.Volumes, x)
 	}
 	out.addSpace(w)
+	w.addTrash(out)
 	addGroups(w, out)
 	w.addReplication(out)
 	addBackups(w, out)

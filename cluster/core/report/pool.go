@@ -149,7 +149,7 @@ func (s *Status) poolProblems() {
 		v := &s.Volumes[i]
 		r := v.Space
 		s.receivingNotice(v)
-		if r == nil || !r.Known || (r.Safe && !r.Full) {
+		if r == nil || !r.Known || (r.Safe && !r.Full) || v.Trash != nil {
 			continue
 		}
 		endsSoon := r.DaysLeft > 0 && r.DaysLeft <= spaceWarnDays
@@ -175,7 +175,7 @@ func (s *Status) poolProblems() {
 			do += ". Each shard needs free space in a rack of its own. To need it only on a machine of its own, " +
 				"which may take fewer new disks: " + refusal.Command("volume", "domain", v.Address, "machine")
 		}
-		do += advice[space]
+		do = space.trashFirst(do) + advice[space]
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
 		switch {

@@ -3,7 +3,6 @@ package report
 import (
 	"fmt"
 
-	"clade/cluster/refusal"
 	"clade/raid"
 )
 
@@ -70,7 +69,7 @@ func (w *View) behind(vol raid.VolumeID) (out raid.DiskSet) {
 // it could be rewound. Machines were restored from copies that were taken one after the other.
 func (s *Status) differentTimes(key string, v *VolumeStatus) {
 	s.add(key, "restore all machines once more, from copies that were taken at the same moment. "+
-		"If there are none: "+refusal.Command("volume", "delete", v.Address)+
+		"If there are none: "+v.DeleteCommand()+
 		", create it again, and restore its data from a backup",
 		"volume %s (%s) is not served: %s older than its other disks, "+
 			"as after a power cut in which disks lost their cache, or a restore of images from different times",

@@ -27,7 +27,7 @@ func (s *Status) replicationProblems() {
 		}
 	}
 	for i := range s.Volumes {
-		if v := &s.Volumes[i]; v.Replication != nil {
+		if v := &s.Volumes[i]; v.Replication != nil && v.Trash == nil {
 			s.linkProblem(v)
 		}
 	}

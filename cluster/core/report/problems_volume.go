@@ -39,7 +39,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 	}
 	switch v.Health {
 	case "lost":
-		do := refusal.Command("volume", "delete", v.Address) +
+		do := v.DeleteCommand() +
 			"; then create it again, and restore its data from a backup"
 		if s.mayForce(v) {
 			do = fmt.Sprintf("to continue with what is left: %s. Otherwise: %s", v.forceCommand(), do)
@@ -125,7 +125,7 @@ func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
 	})
 	if len(away) > 0 && allUp {
 		fallback = fmt.Sprintf("the disks are lost, so is its data: %s, then create it "+
-			"again, and restore its data from a backup", refusal.Command("volume", "delete", v.Address))
+			"again, and restore its data from a backup", v.DeleteCommand())
 		if s.mayForce(v) {
 			fallback = "the disks are lost permanently, to continue with what is left: " + v.forceCommand()
 		}

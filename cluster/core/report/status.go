@@ -56,6 +56,8 @@ type Status struct {
 	// Volumes on hard disks are defragmented without a request.
 	AutoDefragment bool `json:"auto_defragment,omitempty"`
 	DefaultStrict  bool `json:"default_strict,omitempty"` // new volumes are strict
+	// How long deleted volumes stay in the trash; missing: it is off.
+	TrashSeconds int64 `json:"trash_seconds,omitempty"`
 
 	Peers []api.Peer `json:"peers,omitempty"` // clusters with which volumes are replicated
 
@@ -241,6 +243,12 @@ type VolumeStatus struct {
 
 	Origin *OriginStatus `json:"origin,omitempty"` // nil: it was not created as a clone
 	Clones []string      `json:"clones,omitempty"` // names of the clones that depend on it
+	// Those in the trash, which are not among Clones.
+	TrashedClones []string `json:"trashed_clones,omitempty"`
+
+	Protected    bool       `json:"protected,omitempty"`     // every deletion fails
+	TrashSeconds int64      `json:"trash_seconds,omitempty"` // its trash period; missing: a deletion is permanent
+	Trash        *api.Trash `json:"trash,omitempty"`         // nil: it is not in the trash
 
 	Replication *api.Replication `json:"replication,omitempty"` // nil: it is not replicated
 

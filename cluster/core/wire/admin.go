@@ -56,6 +56,8 @@ type AdminRequest struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	// AfterClones makes the dry run of a deletion assume that the volume's clones are gone.
 	AfterClones bool `json:"after_clones,omitempty"`
+	// DeleteMode says how a deletion treats the trash. It needs membership.CapTrash.
+	DeleteMode membership.DeleteMode `json:"delete_mode,omitempty"`
 
 	// Index is where in Raft's log an attach or detach has applied. Only nodes set it, and only
 	// they send the kind "fence", which waits for that.

@@ -50,7 +50,8 @@ func (l labelSelector) volumes(cmd *cobra.Command, t *Target, args []string) (ou
 		if s, err = t.current(cmd.Context()); err != nil {
 			return nil, err
 		}
-		if out, err = l.filter(cmd, s.Volumes); err == nil && len(out) == 0 {
+		live, _ := report.SplitTrash(s.Volumes)
+		if out, err = l.filter(cmd, live); err == nil && len(out) == 0 {
 			err = refusal.Refuse(refusal.NotFound, "See: clade volume list --wide", "no volume has the labels %s",
 				refusal.Names(l))
 		}

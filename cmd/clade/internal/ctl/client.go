@@ -280,6 +280,10 @@ func findDisk(s currentStatus, arg string) (*report.DiskStatus, error) {
 func noVolume(s *report.LocalStatus, arg string) error {
 	var addresses, names []string
 	for i := range s.Volumes {
+		if t := s.Volumes[i].Trash; t != nil && t.Name == arg {
+			return refusal.Refuse(refusal.NotFound, "It is in the trash. To get it back: "+
+				refusal.Command("volume", "undelete", arg), "there is no volume %q", arg)
+		}
 		addresses, names = append(addresses, s.Volumes[i].Address), append(names, s.Volumes[i].Name)
 	}
 	next := "There are no volumes yet. To create one: clade volume create --help"

@@ -131,6 +131,10 @@ func printSpace(w io.Writer, u *report.Capacity, disks string) {
 	} {
 		fmt.Fprintf(w, "%-14s%9s  %s\n", row.name, humanize.IBytes(row.bytes), row.note)
 	}
+	if u.TrashBytes > 0 {
+		fmt.Fprintf(w, "%-14s%9s  %s\n", "trash", humanize.IBytes(u.TrashBytes),
+			"of the allocated space; see clade volume trash")
+	}
 	fmt.Fprintf(w, "\n%s\n", cli.Wrap(u.Rebuild.Text(), "  ", cli.Columns))
 }
 

@@ -95,6 +95,7 @@ var finishBrings = map[int][]string{
 		"schedules can have a time zone: --timezone",
 		"fence_clade refuses a host that was never attached",
 		"protection of volumes against deletion: clade volume protect",
+		"a trash for deleted volumes: clade volume trash, clade volume undelete",
 		"the cluster restarts without an operator if system disks lose their last seconds in a power cut",
 		"disks that were swapped between two machines can stay there: clade disk attach",
 	},

@@ -35,7 +35,8 @@ func NewVolumeCommand() *cobra.Command {
 		volumeRenameCommand(env), volumeCloneCommand(env), volumeFlattenCommand(env), volumeDefaultAccessCommand(env),
 		volumeDefaultClassCommand(env), volumeDefragmentCommand(env), volumeAutoDefragmentCommand(env),
 		volumeDefaultStrictCommand(env), readOnlyIfBare(volumeStrictCommand(env)), volumeImportCommand(env),
-		volumeClearReservationCommand(env), readOnlyIfBare(volumeLabelCommand(env)))
+		volumeClearReservationCommand(env), readOnlyIfBare(volumeLabelCommand(env)),
+		volumeProtectCommand(env), volumeTrashCommand(env), volumeUndeleteCommand(env))
 }
 
 // createFlags are the flags of volume create.

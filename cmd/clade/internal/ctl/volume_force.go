@@ -203,7 +203,7 @@ func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error
 
 func bringBackAdvice(v *report.VolumeStatus) string {
 	return "Bring back " + v.Forcing.Gone.Union(v.Forcing.Missing).Text() + ". If that is impossible: " +
-		refusal.Command("volume", "delete", v.Address)
+		v.DeleteCommand()
 }
 
 func have(disks raid.DiskSet) string {

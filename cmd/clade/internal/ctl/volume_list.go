@@ -30,7 +30,8 @@ with *, ? or [ must match the whole name; any other pattern matches a part of it
 
 ALLOCATED is the space reserved for a volume and its snapshots, and WRITTEN the part of
 it that holds data. RAW is the allocated space with parity. See also: clade df.
-ORIGIN is the snapshot that a clone depends on.`,
+ORIGIN is the snapshot that a clone depends on. With --json, volumes in the trash are left
+out: see clade volume trash.`,
 		Example: `  clade volume list --wide
   clade volume list 'csi-*' --label namespace=shop
   clade volume list --filter health=degraded --filter owner=n2`,
@@ -50,9 +51,12 @@ ORIGIN is the snapshot that a clone depends on.`,
 				return err
 			}
 			s.Volumes = slices.DeleteFunc(s.Volumes, func(v report.VolumeStatus) bool { return !filter.matches(&v) })
+			var trashed []report.VolumeStatus
+			s.Volumes, trashed = report.SplitTrash(s.Volumes)
 			return env.out.print(cmd, s.Volumes, func(w io.Writer) {
 				printVolumeList(w, s, wide)
 				printShown(w, s)
+				printTrash(w, trashed)
 			})
 		},
 	}

@@ -69,6 +69,12 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	} else {
 		line("owner", "%s, epoch %d", v.OwnerName, v.Epoch)
 	}
+	if v.Protected {
+		line("protected", "yes: every deletion fails")
+	}
+	if v.Trash != nil || v.TrashSeconds > 0 {
+		line("trash", "%s", deletionText(v))
+	}
 	if v.Strict {
 		line("strict", "yes: the disks confirm the lease before each read")
 	}

@@ -67,6 +67,8 @@ nvme:
 # The parameters layout, unit, domain and thin mean the same as the flags of 'clade volume create'.
 # The parameter clone says how a claim with a dataSource gets its data: copy (the default), linked
 # (an instant clone that depends on its source) or flatten (one that then becomes independent).
+# trashPeriod, as in 7d, keeps the volume of a deleted claim for 'clade volume undelete'. With
+# protected: "true", the volume cannot be deleted until you run 'clade volume protect VOLUME off'.
 storageClasses:
   - name: clade
     parameters:

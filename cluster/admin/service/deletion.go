@@ -1,0 +1,111 @@
+package service
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/dustin/go-humanize"
+
+	"clade/cluster/api"
+	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
+	"clade/membership"
+)
+
+// DeleteVolume deletes a volume with its snapshots, or moves it to the trash.
+func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteOptions) (*api.Result, error) {
+	read, find := s.cluster.about(name).latest, findVolume
+	if opt.Purge {
+		read, find = s.cluster.latest, findInTrash
+	}
+	st, v, err := lookUp(ctx, read, find, name)
+	if err != nil {
+		return nil, err
+	}
+	c, err := s.checkDeletion(ctx, v, opt)
+	if err != nil {
+		return nil, err
+	}
+	result := describeDeletion(v, c.Mode, opt.DryRun)
+	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
+		return nil, err
+	}
+	err = s.cluster.checkClosed(ctx, v, opt.Force || opt.Purge, result, "volume", "delete", v.Address)
+	// A leader of an older release has no dry run, but checks nothing more than the above.
+	if err != nil || (opt.DryRun && !membership.CapDryRun.At(st.Cluster.FeatureLevel)) {
+		return result, err
+	}
+	q := wire.AdminRequest{Kind: "delete", Vol: v.ID, DeleteMode: c.Mode, AfterClones: opt.AfterClones}
+	if _, err = s.cluster.act(ctx, q, result); err != nil || opt.DryRun {
+		return result, err
+	}
+	// The leader has deleted the volume, but this node may still list it.
+	deleted := func(st *Status) bool {
+		now := st.volumeByID(v.ID)
+		return now == nil || (now.Trash != nil && !opt.Purge)
+	}
+	// In the trash it needs an owner again. Until then, a status would report the cluster as down.
+	st, _, err = s.cluster.about(api.VolumeByID(uint64(v.ID))).await(ctx, visibleWait, func(st *Status) bool {
+		now := st.volumeByID(v.ID)
+		return deleted(st) && (now == nil || now.Served() || !v.Served())
+	})
+	if err == nil && !deleted(st) {
+		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
+	}
+	return result, err
+}
+
+// checkDeletion returns the command for a request, or the refusal that no option overrides.
+func (s *Service) checkDeletion(ctx context.Context, v *report.VolumeStatus, opt api.DeleteOptions) (
+	*membership.Delete, error) {
+	c := &membership.Delete{Vol: v.ID}
+	switch {
+	case opt.ID != 0 && opt.ID != uint64(v.ID):
+		return nil, fail(api.CodeNotFound, "", "volume %s has id %d, not %d", v.Name, v.ID, opt.ID)
+	case opt.AfterClones && !opt.DryRun:
+		return nil, invalid("after_clones is an option of a dry run")
+	case opt.Purge && opt.SkipTrash:
+		return nil, invalid("purge and skip_trash exclude each other")
+	case opt.Purge:
+		c.Mode = membership.DeletePurge
+	case opt.SkipTrash && v.TrashSeconds > 0: // otherwise the feature level may lack the mode
+		c.Mode = membership.DeleteSkipTrash
+	}
+	if v.Protected || v.Trash != nil {
+		state, err := s.node.State(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if err := cmp.Or(c.CheckMode(state), c.CheckProtection(state)); err != nil {
+			return nil, fail(cmp.Or(string(refusal.CodeOf(err)), api.CodeConflict), "", "%v", err)
+		}
+	}
+	if opt.AfterClones {
+		return c, nil
+	}
+	return c, CheckNoClones("volume "+v.Name, v.Clones)
+}
+
+func describeDeletion(v *report.VolumeStatus, mode membership.DeleteMode, dryRun bool) *api.Result {
+	subject := fmt.Sprintf("Volume %s (%s, %s)", v.Name, v.Address, humanize.IBytes(v.SizeBytes))
+	effect, snapshots := subject+" and all its data will be permanently deleted.", "are deleted too"
+	if mode == membership.DeleteNormally && v.TrashSeconds > 0 {
+		effect = fmt.Sprintf("%s will be moved to the trash, and permanently deleted after %s.",
+			subject, TrashPeriodText(v.TrashSeconds))
+		snapshots = "stay with it"
+	}
+	result := newResult(dryRun, effect)
+	if v.Space != nil && v.Space.Snapshots > 0 {
+		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) %s.", v.Space.Snapshots, snapshots))
+	}
+	if warning := DeletionWarning(v); warning != "" {
+		result.Warnings = append(result.Warnings, warning)
+	}
+	if len(v.Attached) > 0 {
+		result.Warnings = append(result.Warnings, "It is attached to "+strings.Join(v.Attached, ", ")+".")
+	}
+	return result
+}
