@@ -271,7 +271,7 @@ func (c *console) snapshots(t *testing.T) {
 	c.submit(t)
 	c.holds(t, `document.querySelector("#dialog-loss").textContent.includes("permanently deletes")`)
 	c.finish(t)
-	c.shows(t, "#snapshots h2 .quiet", "the schedule keeps 1 daily")
+	c.shows(t, "#snapshots h2 .quiet", "the schedule keeps 1 daily (Asia/Tokyo)")
 }
 
 func (c *console) delete(t *testing.T) {

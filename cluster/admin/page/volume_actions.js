@@ -309,7 +309,7 @@ export const keptText = (now) =>
   periods
     .filter((p) => now?.[p])
     .map((p) => `${now[p]} ${p}`)
-    .join(", ");
+    .join(", ") + (now?.timezone ? ` (${now.timezone})` : "");
 /** @param {api.Schedule} [now] */
 export const scheduleFields = (now) => [
   ...periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p])),
