@@ -93,11 +93,7 @@ func describeScheduleChange(subject string, old, want wire.Schedule, scheduled [
 		return result
 	}
 	// Snapshots expire when the next one is taken, so that one counts.
-	newestMs := scheduled[len(scheduled)-1].TimeMs
-	next := clustertime.Clock{NowMs: max(time.Now().UnixMilli(), newestMs), Zones: timetext.OffsetMs}
-	for !blockmap.Schedule(want).Due(next, newestMs, false) {
-		next.NowMs += (15 * time.Minute).Milliseconds() // every zone begins its hours at such a step
-	}
+	next := nextPeriod(blockmap.Schedule(want), scheduled[len(scheduled)-1].TimeMs)
 	scheduled = append(slices.Clip(scheduled), blockmap.Snapshot{TimeMs: next.NowMs})
 	expiring := func(keep wire.Schedule) []string {
 		if keep.Off() {
@@ -114,6 +110,15 @@ func describeScheduleChange(subject string, old, want wire.Schedule, scheduled [
 	result.Loss = fmt.Sprintf("%s will keep only %s snapshots. With the next one, that permanently deletes %d of its "+
 		"%d scheduled snapshots: %s.", subject, KeptText(want), len(lost), len(scheduled)-1, membership.ShortList(lost))
 	return result
+}
+
+// nextPeriod returns when a schedule is next due. Without counts, that is now.
+func nextPeriod(keep blockmap.Schedule, newestMs int64) clustertime.Clock {
+	next := clustertime.Clock{NowMs: max(time.Now().UnixMilli(), newestMs), Zones: timetext.OffsetMs}
+	for !keep.Off() && !keep.Due(next, newestMs, false) {
+		next.NowMs += (15 * time.Minute).Milliseconds() // every zone begins its hours at such a step
+	}
+	return next
 }
 
 // surplusNames returns the snapshots that a retention rule deletes, one after the other.
@@ -182,16 +187,22 @@ func (r *Replication) retentionLoss(ctx context.Context, it *replicated, change 
 			points = append(points, blockmap.Snapshot{Name: x.Name, ArrivedS: x.ArrivedS})
 		}
 	}
+	if len(points) == 0 {
+		return ""
+	}
 	if it.link.Role != api.RoleReplica {
-		if len(points) == 0 || want.LongestMs() >= old.LongestMs() {
+		if want.LongestMs() >= old.LongestMs() {
 			return ""
 		}
 		return fmt.Sprintf("%s Its %d recovery points from before its promotion are then permanently deleted %s after "+
 			"the promotion, which may be immediately.", lowers, len(points),
 			report.SecondsText(float64(want.LongestMs()/1000)))
 	}
-	lost := except(surplusNames(points, blockmap.Received, clustertime.Clock{}, want.SurplusPoint),
-		surplusNames(points, blockmap.Received, clustertime.Clock{}, old.SurplusPoint))
+	// As with snapshots, the first point of the next period counts.
+	next := nextPeriod(want, int64(points[len(points)-1].ArrivedS)*1000)
+	soon := append(slices.Clip(points), blockmap.Snapshot{ArrivedS: uint32(next.NowMs / 1000)})
+	lost := except(surplusNames(soon, blockmap.Received, next, want.SurplusPoint),
+		surplusNames(soon, blockmap.Received, next, old.SurplusPoint))
 	if len(lost) == 0 {
 		return ""
 	}

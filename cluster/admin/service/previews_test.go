@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"clade/cluster/api"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid/blockmap"
@@ -31,6 +34,29 @@ func TestAScheduleChangeNamesOnlyWhatItDeletes(t *testing.T) {
 		got := describeScheduleChange("Volume v", c.old, c.want, hourly).Loss
 		if !strings.HasSuffix(got, c.lost) || (got == "") != (c.lost == "") {
 			t.Errorf("from %+v to %+v: %q", c.old, c.want, got)
+		}
+	}
+}
+
+func TestALowerRetentionNamesTheRecoveryPointsThatItDeletes(t *testing.T) {
+	f := newFakeSite(t)
+	for i, name := range []string{"c", "b", "a"} { // one a day, newest first
+		arrived := time.Now().Add(time.Duration(5-i) * 24 * time.Hour)
+		f.history = append(f.history, replication.Listed{Name: name, Received: true, ArrivedS: uint32(arrived.Unix())})
+	}
+	for _, c := range []struct {
+		role  string
+		daily uint16
+		lost  string
+	}{
+		{api.RoleReplica, 2, "2 of its 3 recovery points: a, b."}, {api.RoleReplica, 4, ""}, {api.RoleReplica, 40, ""},
+		{api.RolePrimary, 1, "deleted 1d after the promotion"}, {api.RolePrimary, 40, ""},
+	} {
+		it := replicatedVolume(&report.VolumeStatus{Address: "e7.1",
+			Replication: &api.Replication{Role: c.role, Retention: api.Retention{Daily: 30}}})
+		got := f.service.Replication.retentionLoss(t.Context(), it, api.ReplicationUpdate{Daily: &c.daily})
+		if !strings.Contains(got, c.lost) || (got == "") != (c.lost == "") {
+			t.Errorf("%+v: %q", c, got)
 		}
 	}
 }

@@ -266,6 +266,10 @@ var stories = map[string]func(w *world, prod, dr *side){
 		upgraded.Link.PromotedMs = 0
 		_, expires := Surplus(&upgraded, clustertime.Clock{NowMs: w.nowMs + 30*dayMs})
 		expect(!expires, "an upgrade deletes the history of a volume that an earlier release has promoted")
+		jumped := clustertime.Clock{NowMs: w.nowMs + 30*dayMs}
+		jumped.Jumps = []clustertime.Jump{{AtMs: jumped.NowMs, SkippedMs: 30 * dayMs, Steps: 1}}
+		_, expires = Surplus(&dr.seen, jumped)
+		expect(!expires, "a jump of the clock deletes the history of a promoted volume")
 		expect(len(Expendable(&dr.seen)) == kept+1, "a primary's received points do not give way to writes")
 		w.nowMs += 2*dayMs + hourMs
 		w.rounds(8)

@@ -2,22 +2,26 @@ package report
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
 
-// parityNotice suggests parity for the volumes without any, once the cluster can hold it.
+// parityNotice suggests parity for the volumes without any, once the cluster can hold it. While
+// a node is down, that node comes first.
 func (s *Status) parityNotice(state *membership.State) {
-	if !state.Has(membership.CapMigration) {
+	down := func(x NodeStatus) bool { return x.State != "up" }
+	if !state.Has(membership.CapMigration) || slices.ContainsFunc(s.Nodes, down) {
 		return
 	}
 	var bare []*VolumeStatus
 	layout := ""
 	for i, mv := range state.Volumes {
 		v, l := &s.Volumes[i], mv.Data.Layout
-		if l.M > 0 || v.NextLayout != "" || v.Health != "healthy" || !s.fitsParity(state, v, int(l.K)) {
+		inUse := mv.Trash == nil && v.Health == "healthy"
+		if l.M > 0 || v.NextLayout != "" || !inUse || !s.fitsParity(state, v, int(l.K)) {
 			continue
 		}
 		if len(bare) == 0 {
