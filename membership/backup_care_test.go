@@ -184,7 +184,8 @@ func TestAFullRepositoryIsReclaimed(t *testing.T) {
 	if m.series(0).Due(clockAt(backupTime.TimeMs)) != RunReclaim || m.series(1).Reclaim {
 		t.Error("not exactly the failed series is reclaimed")
 	}
-	if m.scheduleBackups(Subject{}, "", BackupKeep{Daily: 2}); m.series(1).Due(clockAt(backupTime.TimeMs)) != RunReclaim {
+	m.scheduleBackups(Subject{}, "", BackupKeep{Daily: 2})
+	if m.series(1).Due(clockAt(backupTime.TimeMs)) != RunReclaim {
 		t.Error("a lower retention frees nothing")
 	}
 }

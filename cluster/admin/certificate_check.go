@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 )
 
 // expiryWarning is how long before its end status reports a certificate.
@@ -33,9 +34,9 @@ func (c *certificate) fault(now time.Time) error {
 		return refusal.New(renewAdvice, "its files cannot be used (%v), so admin.https would close at a restart",
 			unusable)
 	case now.After(end):
-		return refusal.New(renewAdvice, "it expired on %s UTC", end.UTC().Format(time.DateOnly))
+		return refusal.New(renewAdvice, "it expired at %s", timetext.UTC(end))
 	case end.Sub(now) < expiryWarning:
-		return refusal.New(renewAdvice, "it expires on %s UTC", end.UTC().Format(time.DateOnly))
+		return refusal.New(renewAdvice, "it expires at %s", timetext.UTC(end))
 	}
 	return nil
 }

@@ -68,7 +68,7 @@ export function openDialog(spec) {
             id: "dialog-go",
             type: "submit",
             class: Boolean(loss() || plan?.loss || (spec.confirm !== undefined && !needsPlan())) && "danger",
-            onclick: (/** @type {MouseEvent} */ e) => e.detail > 1 && loss() && e.preventDefault(), // a double click
+            onclick: ignoreDoubleClick,
             disabled: state.busy || (!needsPlan() && !confirmed()),
           },
           needsPlan() ? "Dry run" : loss() ? `${spec.verb} anyway` : spec.verb,
@@ -97,6 +97,14 @@ export function openDialog(spec) {
       state.plan = await spec.run(v, true);
       state.planFor = JSON.stringify(v);
     });
+
+  /**
+   * The second half of a double click must not confirm a loss that the first half has revealed.
+   * @param {MouseEvent} e
+   */
+  function ignoreDoubleClick(e) {
+    if (e.detail > 1 && loss()) e.preventDefault();
+  }
 
   /** @param {Event} e */
   function edited(e) {
