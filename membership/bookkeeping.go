@@ -28,7 +28,7 @@ func IsBookkeeping(b Body) bool {
 	switch c := b.(type) {
 	case *RaiseFloors, *RecordFork, *Barrier, *Note, *SignLedger, *HostKeysExpire, *BackupProgress,
 		*NodeBoot, *NodeStop, *NodeDead, *NodeRevoke, *NodeMachine, *NodeListeners, *NodeDuties,
-		*VotersBegin, *VotersEnd, *DiskIdentify, *DiskRepaired, *DiskOrphans, *Takeover:
+		*VotersBegin, *VotersEnd, *DiskIdentify, *DiskRepaired, *DiskOrphans, *Takeover, *StartTrashPeriod:
 		return true
 	case *GrowPool, *Grown: // the new shards stay empty until an Activate
 		return true
