@@ -47,15 +47,16 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 	w := &report.View{NowNs: nowNs, Self: n.opt.ID, Addr: n.opt.Info.Addr, State: n.group.State().Clone(), Leader: lead,
 		Stats:      n.front.Stats,
 		LeaseValid: n.lease.Valid(nowNs), LeaseLeastNs: n.lease.LeastNs(),
-		Refused:    whyRefused(n.group.State().Former(n.opt.ID), n.lease.Refused()),
-		CopiesLate: n.front.Copies.Late(nowNs, backupsLostNs),
-		Connected:  slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
-		Notes: slices.Clone(n.disks.notes),
-		Paths: n.opt.Paths, BeatsPerSecond: int(second / n.opt.HeartbeatNs), Plan9: n.front.Plan9(nowNs)}
+		Refused:   whyRefused(n.group.State().Former(n.opt.ID), n.lease.Refused()),
+		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
+		Notes:          slices.Clone(n.disks.notes),
+		BeatsPerSecond: int(second / n.opt.HeartbeatNs)}
+	w.SAN = report.SANView{Paths: n.opt.Paths, Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
 	w.Zones = n.book.clock.zones
 	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs
 	w.Log = report.OwnLog{LogTimes: n.lease.Log.Times(nowNs), Hangs: n.standsAside()}
+	w.Log.BackupsLate = n.front.Copies.Late(nowNs, backupsLostNs)
 	w.Conflicts = shelfConflicts(&n.san, nowNs)
 	if d := n.Divergence(); d != nil {
 		w.Refused = report.Diverged(d)

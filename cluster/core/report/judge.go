@@ -203,7 +203,7 @@ func (w *View) volume(i int) VolumeStatus {
 	d := v.Data
 	out := VolumeStatus{Slot: v.Slot, SizeBytes: v.SizeBytes(),
 		DisksBytes: v.TakesMiB() << 20, Layout: d.Layout.Shards(), UnitBytes: d.Layout.UnitBytes, Epoch: d.Epoch,
-		ServingMACs: servingMACs(s, v, w.Paths), MACsPerPath: v.Identity.MACsPerPath(),
+		ServingMACs: servingMACs(s, v, w.SAN.Paths), MACsPerPath: v.Identity.MACsPerPath(),
 		InSync: d.InSync(), Serial: v.Identity.Serial,
 		Config: Printable(v.Control.Config), Reserved: v.Control.Reserved, Mask: v.Control.Mask, GivenUp: v.GivenUp,
 		Clients: w.Volumes[i].Clients}

@@ -38,7 +38,7 @@ func (w *View) hostProblems(out *Status) {
 					"so it gets no answers from the new volume at the same address, %s", mac, title())
 		}
 	}
-	for _, mac := range w.Plan9 {
+	for _, mac := range w.SAN.Plan9 {
 		out.notice(fmt.Sprintf("plan9-%s", mac),
 			"on that host, set the MTU of the SAN interface to 1500, and restart the host",
 			"host %s runs Plan 9's driver with large frames: "+

@@ -43,7 +43,7 @@ func (w *View) restProblems(out *Status) (site bool) {
 }
 
 func (w *View) copyProblems(out *Status) {
-	if w.CopiesLate {
+	if w.Log.BackupsLate {
 		out.add("copies", "the nodes' logs name the disks that refuse them; until that is fixed, keep a backup "+
 			"elsewhere: clade state export FILE",
 			"too few disks accept metadata backups, so clade recover may miss the latest settings")

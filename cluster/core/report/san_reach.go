@@ -78,7 +78,7 @@ func (w *View) splitProblem(out *Status, all []*NodeStatus, path int) {
 		return
 	}
 	where, text := "the SAN", ""
-	if w.Paths > 1 {
+	if w.SAN.Paths > 1 {
 		where = fmt.Sprintf("SAN path %d", path)
 	}
 	for i, p := range parts {
@@ -95,7 +95,7 @@ func (w *View) splitProblem(out *Status, all []*NodeStatus, path int) {
 	p := out.add(fmt.Sprintf("san-split-%d", path),
 		"check the link between their switches, and that all ports are in the same VLAN",
 		"%s is in %s parts: %s. There a host reaches only the volumes that nodes of its part serve", where, count, text)
-	if w.Paths < 2 {
+	if w.SAN.Paths < 2 {
 		p.urgent()
 	}
 }

@@ -25,7 +25,6 @@ type View struct {
 	Stats        Stats
 	Refused      *Problem // why the cluster does not admit this node; nil: it does
 	Log          OwnLog
-	CopiesLate   bool // too few disks accept metadata backups
 
 	Heard     []Heard       // sorted by node; of this one too
 	Connected []raid.NodeID // nodes to which there is a connection; sorted
@@ -35,10 +34,9 @@ type View struct {
 
 	BeatsPerSecond int // that nodes send when all is well
 
-	Paths     int           // number of SAN paths
+	SAN       SANView
 	Volumes   []KnownVolume // what else is known of each of State.Volumes, in the same order
 	Conflicts Conflicts
-	Plan9     []aoe.MAC // hosts that lose data at the next long stall
 
 	ClusterTime
 	News News
@@ -56,10 +54,18 @@ func (t ClusterTime) clock() clustertime.Clock {
 	return clustertime.Clock{NowMs: t.WallMs, Zones: t.Zones}
 }
 
+// SANView describes this node's side of the SAN.
+type SANView struct {
+	Paths int
+	Plan9 []aoe.MAC // hosts that lose data at the next long stall
+}
+
 // OwnLog describes this node's Raft log.
 type OwnLog struct {
 	lease.LogTimes
 	Hangs bool // this node cannot write it, and the others can write theirs
+
+	BackupsLate bool // too few disks accept metadata backups of it
 }
 
 // Heard is what a node has heard of another one, or says itself.
