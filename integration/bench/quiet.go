@@ -33,7 +33,7 @@ type quietLoad struct {
 	Bytes       int
 	ReadPercent int
 	PerSecond   float64 // 0: unlimited
-	// Commits replaces the first volume's load with sequential writes of 8 KiB, and counts only them.
+	// Commits gives the first volume sequential writes of 8 KiB instead, and counts only them.
 	Commits bool
 	For     time.Duration
 }

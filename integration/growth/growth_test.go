@@ -66,9 +66,9 @@ func TestAWriteCostsNothingForOtherVolumesAndDisks(t *testing.T) {
 	small := writes(4, 1)
 	compare(t, "writes beside quiet volumes", small, writes(200, 1), 2, 250) // a heartbeat may visit each once
 
-	// An owner looks at all its disks in each step, but must send requests only to the written ones.
+	// An owner looks at all its disks in each step, but sends requests only to the written ones.
 	wide := writes(4, 8)
-	maps.DeleteFunc(wide, func(block string, _ int) bool { return !strings.HasPrefix(block, "clade/cluster/core/route") })
+	maps.DeleteFunc(wide, func(block string, _ int) bool { return !strings.Contains(block, "core/route.go") })
 	compare(t, "writes on many disks", small, wide, 1, 0)
 }
 
