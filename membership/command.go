@@ -122,7 +122,7 @@ func Decode(data []byte) (Header, Body, error) {
 	}
 	switch b := b.(type) { // kinds within a type can be unknown too
 	case *VolumeCommand:
-		if b.Kind > raid.CmdLost {
+		if b.Kind > raid.CmdSalvaged {
 			return h, nil, fmt.Errorf("%s: %v: %w", e.Type, b.Kind, errUnknown)
 		}
 	case *Control:

@@ -118,6 +118,8 @@ func (*VolumeCommand) CommandType() string { return "volume" }
 
 func (c *VolumeCommand) needs() Capability {
 	switch {
+	case c.Kind == raid.CmdSalvaged || c.ParityFrom != 0:
+		return CapSalvage
 	case c.Floor != raid.Floor{} || len(c.RewindTo) > 0:
 		return CapCommitFloors
 	case c.Rewind:
@@ -172,7 +174,8 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 		}
 	case raid.CmdUnsure:
 		w.adoptPlaces(c.Places)
-	case raid.CmdWhole, raid.CmdHistTrim, raid.CmdCopied, raid.CmdLost: // it does not bring back what was given up
+	case raid.CmdWhole, raid.CmdHistTrim, raid.CmdCopied, raid.CmdLost, raid.CmdSalvaged:
+		// These do not bring back what was given up.
 	default: // the disk is out, or was refilled
 		w.GivenUp = v.GivenUp.Without(c.Disk)
 	}

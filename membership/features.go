@@ -126,6 +126,7 @@ const (
 	CapDuties        Capability = 15 // nodes record which optional services they run
 
 	CapFormerHosts Capability = 16 // Access.Former
+	CapSalvage     Capability = 16 // raid.Volume.Salvage
 	CapYield       Capability = 16 // History.Decided: a history that has only added bookkeeping yields
 	CapAlerts      Capability = 16 // SetAlerts; nodes share the delivery of alerts
 

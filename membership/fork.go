@@ -46,12 +46,18 @@ type KeepSide struct {
 	LastActive raid.Epoch    `json:"last_active"` // this and Fork: as in the preview
 	Fork       raid.Fork     `json:"fork,omitzero"`
 	Rewind     raid.DiskSet  `json:"rewind,omitempty"`
+	Salvage    bool          `json:"salvage,omitempty"` // the disks in Rewind need not match
 }
 
 // CommandType returns the tag on the wire.
 func (*KeepSide) CommandType() string { return "keep_side" }
 
-func (*KeepSide) needs() Capability { return CapCommitFloors }
+func (c *KeepSide) needs() Capability {
+	if c.Salvage {
+		return CapSalvage
+	}
+	return CapCommitFloors
+}
 
 // Text names the volume, and the data that it keeps or discards.
 func (c *KeepSide) Text(s *State) string {
@@ -74,6 +80,9 @@ func (c *KeepSide) apply(s *State, _ Header) Result {
 		return void("volume %q is switched off: %w", v.Name, ErrInUse)
 	}
 	d, err := v.Data.KeepSide(raid.NewDiskSet(c.Rewind...))
+	if c.Salvage {
+		d, err = v.Data.RequestSalvage(raid.NewDiskSet(c.Rewind...))
+	}
 	if err != nil {
 		return Result{Volume: c.Vol, Err: fmt.Errorf("volume %q: %w", v.Name, err)}
 	}

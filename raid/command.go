@@ -19,8 +19,9 @@ const (
 	CmdHistTrim // this and the following: feature level 7
 	CmdUnsure
 	CmdWhole
-	CmdCopied // feature level 9
-	CmdLost   // feature level 12
+	CmdCopied   // feature level 9
+	CmdLost     // feature level 12
+	CmdSalvaged // feature level 16
 )
 
 // String returns the command's name in A.1.
@@ -46,6 +47,8 @@ func (k CommandKind) String() string {
 		return "Copied"
 	case CmdLost:
 		return "Lost"
+	case CmdSalvaged:
+		return "Salvaged"
 	}
 	return fmt.Sprintf("CommandKind(%d)", uint8(k))
 }
@@ -72,6 +75,8 @@ type VolumeCommand struct {
 
 	// Rewind makes an Activate carry out the requested rewind, and a Release cancel it. Level 12.
 	Rewind bool `json:"rewind,omitempty"`
+
+	ParityFrom Seq `json:"parity_from,omitempty"` // with Rewind: as in Volume; level 16
 
 	LostRows uint64 `json:"lost_rows,omitempty"` // Lost
 
@@ -106,7 +111,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		n := v.Clone()
 		n.Released = c.Epoch
 		if c.Rewind {
-			n.RewindTo = nil
+			n.RewindTo, n.Salvage = nil, false
 		}
 		if len(c.RewindTo) > 0 && c.Ver == v.Ver && v.Forked() {
 			n.RewindTo = NewDiskSet(c.RewindTo...)
@@ -137,6 +142,10 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		n.LostRows = c.LostRows
 		return n, nil
 	}
+	if c.Kind == CmdSalvaged {
+		n.ParityFrom = 0
+		return n, nil
+	}
 	if c.Kind == CmdWhole {
 		n.Holes, n.ForcedIn = false, 0
 		return n, nil
@@ -150,7 +159,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 		if !v.Suffices(v.InSync().Without(c.Disk)) {
 			return nil, ErrTooFew
 		}
-		if c.Kind == CmdDamaged {
+		if c.Kind == CmdDamaged || v.ParityFrom != 0 { // its parity may not match
 			m.Stale = 0
 		} else if m.InSync {
 			m.Stale = c.S
@@ -211,6 +220,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 			}
 		}
 	}
+	n.distrustParity()
 	begun := slices.Compact(slices.Sorted(slices.Values(c.Begun)))
 	switch {
 	case !v.Unsure:
@@ -220,7 +230,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 		n.forgetEpochs(begun, c.Epoch, c.End)
 	}
 	n.Active, n.LastActive, n.Forced, n.Unsure, n.GoneForGood = true, v.Epoch, false, false, nil
-	n.RewindTo = nil // the lost disks are back
+	n.RewindTo, n.Salvage = nil, false // the lost disks are back
 	if n.Swapped {
 		n.moved()
 	}

@@ -35,7 +35,7 @@ func (v *Volume) Force(gone DiskSet, oldData bool) (*Volume, error) {
 	}
 	n := v.Clone()
 	n.GoneForGood, n.OldData = slices.Clone(gone), oldData
-	n.RewindTo = nil
+	n.RewindTo, n.Salvage = nil, false
 	n.Ver++
 	return n, nil
 }

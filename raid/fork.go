@@ -130,7 +130,7 @@ func (v *Volume) ForkPoint() Seq {
 func (v *Volume) KeepSide(to DiskSet) (*Volume, error) {
 	n := v.Clone()
 	n.Ver++
-	n.RewindTo = to
+	n.RewindTo, n.Salvage = to, false
 	switch {
 	case len(to) == 0 && v.Forked():
 		n.ProtectedFrom = v.Fork.Epoch + 1

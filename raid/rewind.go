@@ -1,6 +1,9 @@
 package raid
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+)
 
 // If stale disks were dropped together, they hold the whole volume as of one batch. A rewind makes
 // them the in-sync set, and discards all later writes (docs/dev/lost-state.md). Only the disks'
@@ -48,7 +51,8 @@ func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
 		return nil, ErrEpoch
 	}
 	f := NewDiskSet(c.F...)
-	if !f.SubsetOf(v.RewindTo.And(v.RewindCandidates())) || !v.EveryExtentKeeps(f) || c.End == 0 {
+	if !f.SubsetOf(v.RewindTo.And(v.RewindCandidates())) || !v.EveryExtentKeeps(f) || c.End == 0 ||
+		v.Salvage != (c.ParityFrom != 0) {
 		return nil, ErrSet
 	}
 	n := v.Clone()
@@ -74,8 +78,48 @@ func (v *Volume) activateRewound(c VolumeCommand) (*Volume, error) {
 	n.LastActive = v.Epoch
 	n.RewindTo = nil
 	n.Rewinds++
+	if v.Salvage {
+		n.salvaged(c.ParityFrom)
+	}
 	n.Copied = 0 // a migration may have copied discarded writes
 	n.Recoding.Had = 0
 	n.Ver++
 	return n, nil
+}
+
+// RequestSalvage returns the volume after an operator has asked to keep the data blocks of the
+// disks in keep, which have lost different writes (docs/dev/power-cuts.md).
+func (v *Volume) RequestSalvage(keep DiskSet) (*Volume, error) {
+	switch {
+	case v.Forked():
+		return nil, ErrForked
+	case !keep.SubsetOf(v.RewindCandidates()):
+		return nil, ErrSet
+	case len(keep) == 0 || !v.EveryExtentKeeps(keep):
+		return nil, ErrTooFew
+	}
+	n := v.Clone()
+	n.RewindTo, n.Salvage = keep, true
+	n.Ver++
+	return n, nil
+}
+
+// salvaged completes the Activate of a salvage. From now on no disk is expected to hold any
+// earlier batch.
+func (v *Volume) salvaged(parityFrom Seq) {
+	v.ParityFrom = min(parityFrom, cmp.Or(v.ParityFrom, parityFrom))
+	v.Salvage = false
+	v.Salvages++
+	for i := range v.Members {
+		v.Members[i].Came = v.Epoch
+	}
+}
+
+// distrustParity has the disks resynced from scratch that miss a part of a salvage.
+func (v *Volume) distrustParity() {
+	for i := range v.Members {
+		if m := &v.Members[i]; v.ParityFrom != 0 && !m.InSync {
+			m.Stale = 0
+		}
+	}
 }

@@ -15,6 +15,7 @@
 //	            capacity.go
 //	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
 //	recovery    open.go, replaymemory.go, check.go, salvage.go, survey.go
+//	power cuts  peeracks.go, recentwrites.go, verifyrecent.go, appendix.go
 //	identity    signature.go, partitions.go, multipath.go
 //	blocking    nonblocking.go says which callers may wait for the device
 //
@@ -54,7 +55,7 @@
 //	16  seq u64                   84  journalBytes u64     120  tail: offset in the journal u64
 //	24  cluster [16]              92  regions u64          128  tail: lsn u64
 //	40  uuid [16]                100  incarnation u64      136  tail: crc of the group before u32
-//	56  disk u32
+//	56  disk u32                                           140  appendix: offset, length, crc u32
 //
 // Group, at a multiple of 4 KiB in the journal, never across its end: the meta part, which is a header and entries, padded with
 // zeros to 4 KiB; then the blocks, 4 KiB each, whose CRC32C the entries carry. A group that does not fit before the end of the
@@ -62,7 +63,7 @@
 //
 //	0  magic "CLGR"              24  incarnation u64       44  meta bytes without padding u32
 //	4  crc u32 of the meta part  32  lsn u64               48  blocks u32
-//	   from 8 on                 40  crc of the group      52  zero
+//	   from 8 on                 40  crc of the group      52  seq of the older checkpoint u32
 //	8  uuid [16]                     before u32            56  XXH3 of the blocks, each seeded
 //	                                                           by that of those before it; 0: not known
 //
@@ -144,6 +145,8 @@
 //	    other committed records (parking.go).
 //	S24 A page that was read in the background is used only if no page that was written meanwhile
 //	    has left the cache.
+//	S25 A drive may ignore flushes, and so break all of these rules. Open then finds what is missing,
+//	    or calls the volumes damaged (docs/dev/power-cuts.md).
 //
 // # Long work
 //

@@ -121,6 +121,10 @@ func named(r raid.DiskRequest) []raid.ShardRef {
 		return r.Shards
 	case *raid.ReqWipe:
 		return r.Shards
+	case *raid.ReqStart:
+		if r.Forced {
+			return r.Shards
+		}
 	}
 	return nil
 }

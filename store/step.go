@@ -212,6 +212,12 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	if d.protects(v, r.Protection()) {
 		return d.refuseToDiscard(out, v, r)
 	}
+	// A salvaged disk may have lost the shards of a recent growth.
+	if missing := v.lacks(r.Shards); r.Forced && len(missing) > 0 && d.pages.blank != nil {
+		if err := d.makeShards(v.id, missing, false); err != nil {
+			return d.refuse(out, r, "%v", err)
+		}
+	}
 	d.closing.reopen(v)
 	// It has lost something that it acknowledged in this epoch (B: C26), or knows an epoch that Raft has forgotten (A.4 Unsure).
 	gone := r.Acked > v.endseq() || r.Acked > 0 && r.Epoch > v.start || v.inSyncList.Forgotten(d.super.Disk, r.Since)

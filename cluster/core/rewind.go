@@ -48,7 +48,11 @@ func (n *Node) surveyStep(r wire.AdminRequest) {
 		}
 	}
 	if complete {
-		n.adminEnd(r, survey.reply(v))
+		reply := survey.reply(v)
+		if s.Has(membership.CapSalvage) && survey.needsSalvage(v, reply.Rewind.Disks) {
+			reply.Rewind.Salvage = owner.PlanSalvage(v.Data, survey.reports)
+		}
+		n.adminEnd(r, reply)
 	}
 }
 
@@ -61,6 +65,13 @@ func (x *rewindSurvey) reply(v *membership.Volume) wire.AdminReply {
 		}
 	}
 	return wire.AdminReply{Volume: v.ID(), Rewind: plan}
+}
+
+// needsSalvage reports whether a salvage would keep more than a rewind to some disks. A rewind wipes
+// the other disks, so it loses the whole row of each bad block.
+func (x *rewindSurvey) needsSalvage(v *membership.Volume, rewind raid.DiskSet) bool {
+	sound := slices.DeleteFunc(slices.Clone(rewind), func(d raid.DiskID) bool { return x.reports[d].BadBlocks })
+	return len(rewind) == 0 || v.Data.Active || !v.Data.EveryExtentKeeps(sound)
 }
 
 // plan judges the reports. A volume without a block map can mix old and new data, so it does not

@@ -163,6 +163,9 @@ func (n *Node) checkOwners(vols volumes) {
 			if s.Has(membership.CapCommitFloors) {
 				v.Owner.RevealFloors()
 			}
+			if s.Has(membership.CapSalvage) {
+				v.Owner.AllowSalvage()
+			}
 		}
 	}
 }

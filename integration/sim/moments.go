@@ -331,8 +331,11 @@ func (f *foundMap) allocations(yield func(uint64, allocation) bool) {
 }
 
 // checkBitmaps compares the allocation bitmaps with the trees. Up to leaks allocated blocks may be
-// unreferenced.
+// unreferenced, and any number after a salvage.
 func (f *foundMap) checkBitmaps(leaks uint64) {
+	if f.mv.Data.Salvages > 0 {
+		leaks = ^uint64(0)
+	}
 	for b, a := range f.allocations {
 		if a.used == f.named[b] {
 			continue

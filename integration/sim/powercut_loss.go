@@ -131,7 +131,7 @@ func (c *lossyCut) followStatus() {
 	}
 }
 
-// force runs clade volume force, and keeps the original side of a fork.
+// force runs clade volume force, and keeps the original side of a fork if that can be served.
 func (c *lossyCut) force(p *process, vol raid.VolumeID, back *report.WentBack) {
 	w := c.w
 	preview := w.askAndWait(p, wire.AdminRequest{Kind: wire.KindPlanRewind, Vol: vol}).Rewind
@@ -139,13 +139,22 @@ func (c *lossyCut) force(p *process, vol raid.VolumeID, back *report.WentBack) {
 		return
 	}
 	w.note("operator: volume %d: %+v, preview %+v", vol, *back, *preview)
+	if len(preview.Salvage) > 0 {
+		preview.Disks = preview.Salvage
+	}
 	switch {
+	case len(preview.Disks) == 0 && back.Forked():
+		// The late disks have kept their writes, but are too few to serve them.
+		for _, o := range c.volumes {
+			o.mayLose = o.mayLose || o.s.vol.slot == w.newestState().Volume(vol).Slot
+		}
 	case len(preview.Disks) == 0:
 		w.failWithStatus(fmt.Sprintf("volume %d: the advised command refuses: %s", vol, preview.Why))
 	case c.late && !back.Forked():
 		w.failWithStatus(fmt.Sprintf("volume %d: status advises old data, although a good copy is back", vol))
 	}
-	command := &membership.KeepSide{Vol: vol, LastActive: back.LastActive, Fork: back.Fork, Rewind: preview.Disks}
+	command := &membership.KeepSide{Vol: vol, LastActive: back.LastActive, Fork: back.Fork, Rewind: preview.Disks,
+		Salvage: len(preview.Salvage) > 0}
 	if reply := w.askAndWait(p, proposal(command.CommandType(), command)); reply.Err != "" {
 		w.failWithStatus("the previewed command fails: " + reply.Err)
 	}
@@ -277,14 +286,19 @@ func (o *overwriter) audit() (complete bool) {
 		return true
 	}
 	for lba := uint64(0); lba < uint64(len(o.before))/sectorBytes; lba += sectorsEach {
-		written := slices.ContainsFunc(o.writes, func(e *ledgerEntry) bool {
-			return e.lba < lba+sectorsEach && lba < e.lba+e.sectors
-		})
-		if err := o.check(lba, sectorsEach); err != nil && (!written || !o.mayLose) && !o.mayLoseMap() {
+		if err := o.check(lba, sectorsEach); err != nil && (!o.wrote(lba) || !o.mayLose) && !o.mayLoseMap() {
 			o.w.fail("slot %d: the power cut has made sector %d unreadable: %v", o.s.vol.slot, lba, err)
 		}
 	}
 	return false
+}
+
+// wrote reports whether the block of a sector was written during the lost seconds.
+func (o *overwriter) wrote(lba uint64) bool {
+	lba -= lba % sectorsEach
+	return slices.ContainsFunc(o.writes, func(e *ledgerEntry) bool {
+		return e.lba < lba+sectorsEach && lba < e.lba+e.sectors
+	})
 }
 
 func (o *overwriter) mayLoseMap() bool {
@@ -296,7 +310,11 @@ func (o *overwriter) check(first, sectors uint64) error {
 	op := o.s.readOf(first, sectors)
 	o.s.begin(op)
 	o.awaitAnswers()
+	salvaged := o.w.newestState().Slot(o.s.vol.slot).Data.Salvages > 0
 	for lba := first; lba < first+sectors && op.Err == nil; lba++ {
+		if salvaged && o.wrote(lba) && o.mayLoseMap() {
+			continue // the map may name a new place for the block, which its data has not reached
+		}
 		value, allowed := o.valueIn(op.Data[(lba-first)*sectorBytes:], lba), o.allowed(lba)
 		if !slices.Contains(allowed, value) {
 			o.w.fail("slot %d: after the power cut, sector %d has %s, but must have one of: %s",

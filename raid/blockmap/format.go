@@ -70,6 +70,7 @@ type head struct {
 	takenMs  int64  // when the last scheduled snapshot was taken, deleted or not
 	trend    trend
 	parts    uint32 // parts of the pool that may hold blocks
+	mended   uint32 // Config.Salvages when the map was last mended
 	clone    cloneHead
 	link     Link
 	move     moveRecord
@@ -123,6 +124,7 @@ const (
 	atTrend    = 168
 
 	atCopyDiscarded = 200 // only set at feature level 10, because earlier releases do not preserve it
+	atMended        = 204 // likewise, at level 16
 	atTimezone      = 208 // likewise, at level 16; padded with zeros
 )
 
@@ -156,6 +158,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint64(b[atTakenMs:], uint64(h.takenMs))
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
+	le.PutUint32(b[atMended:], h.mended)
 	h.trend.encode(b[atTrend:])
 	h.move.encode(b[atMove:])
 	h.sweep.encode(b[atSweep:])
@@ -169,7 +172,7 @@ func (h *head) decode(b []byte, c *Config) error {
 	le := binary.LittleEndian
 	if isZero(b) {
 		*h = head{gen: 1, copying: Copy{ID: c.CopyOf, Discarded: c.CopyOf != [16]byte{}}}
-		h.clone.blocks = c.Origin.Blocks
+		h.clone.blocks, h.mended = c.Origin.Blocks, c.Salvages
 		return nil
 	}
 	if [8]byte(b) != magic || !featuresKnown(b) ||
@@ -187,6 +190,7 @@ func (h *head) decode(b []byte, c *Config) error {
 	h.copying = Copy{ID: [16]byte(b[atCopyID:]), Base: [16]byte(b[atCopyBase:]), Done: le.Uint64(b[atCopyDone:]),
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
+	h.mended = le.Uint32(b[atMended:])
 	h.trend.decode(b[atTrend:])
 	h.link.decode(b[atReplication:])
 	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {

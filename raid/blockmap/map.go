@@ -15,6 +15,7 @@ type Config struct {
 	CacheBlocks int      // blocks of the map that are kept in memory; at least 64
 	CopyOf      [16]byte // the snapshot that the volume was created, closed, to receive; 0: none
 	Origin      Origin   // of a clone, even after it was flattened
+	Salvages    uint32   // as in raid.Volume: see mend.go
 
 	// Written is the owner's method of that name: it says which home blocks may hold data. If it is
 	// nil, all of them may.
@@ -48,6 +49,7 @@ type Map struct {
 	alloc   allocator
 	placer  placer
 	change  change
+	mender  mender
 	nonzero nonzeroHints
 	readers map[uint32]int // reads in flight, by snapshot
 
@@ -230,8 +232,11 @@ func (t *opTable) give(o *op) {
 	t.unused = append(t.unused, o)
 }
 
-// ready reports whether the head is known.
-func (m *Map) ready() bool {
+// ready reports whether the head is known, and the map can be used.
+func (m *Map) ready() bool { return m.loadHead() && !m.needsMend() }
+
+// loadHead reports whether the head is known.
+func (m *Map) loadHead() bool {
 	if m.known {
 		return true
 	}
@@ -263,6 +268,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	m.loader.forget()
+	m.mender = mender{}
 	clear(m.nonzero[:])
 	m.Snapshots.Sweep.forget()
 	m.space.forgetCounts()

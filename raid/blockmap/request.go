@@ -268,6 +268,7 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	if m.head.clone.dependent() {
 		m.Clone.expire()
 	}
+	m.mend()
 	m.pump()
 	m.sendCombined() // a move must know which blocks have been overwritten
 	m.Snapshots.work()

@@ -130,10 +130,10 @@ func (j *job) fail(err error) bool {
 }
 
 // snapshots reports whether the table of snapshots is known.
-func (k *Keeper) snapshots() bool {
-	if !k.m.ready() {
-		return false
-	}
+func (k *Keeper) snapshots() bool { return k.m.ready() && k.loadTable() }
+
+// loadTable is like snapshots, once the head is known.
+func (k *Keeper) loadTable() bool {
 	if k.table == nil {
 		// Only the blocks in use are kept, because the table is scanned many times a second.
 		used := uint64(k.m.head.tables)

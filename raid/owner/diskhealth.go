@@ -229,6 +229,9 @@ func (o *Owner) proposeDrop() {
 	if why == "" {
 		why = o.forcedResync.why()
 	}
+	if why == "" && o.salvaging() {
+		why = salvagingText
+	}
 	o.suspend(why)
 }
 

@@ -22,6 +22,7 @@
 // commit.go.
 //
 //	takeover    fencing.go; recovery.go and force.go after the loss of metadata or of disks
+//	power cuts  lostwrites.go, salvage.go
 //	writes      queue.go, batching.go, groupcommit.go, stripewait.go, batch.go, encode.go,
 //	            commit.go
 //	reads       read.go, fetch.go, cache.go, readahead.go, inflightreads.go, strictread.go,

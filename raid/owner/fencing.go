@@ -27,6 +27,7 @@ type fencing struct {
 	floor      raid.Floor   // from Raft; only this one may replace a disk's own check of its fence
 	revealed   raid.Floor   // a later floor that the reports have shown
 	reveals    bool         // see RevealFloors
+	salvages   bool         // see AllowSalvage
 	// While only an operator or a returning disk can help, the reports are renewed at this time.
 	recheckNs int64
 
@@ -57,6 +58,7 @@ type choice struct {
 	mayBeOld bool         // the previous epoch was short too, so disks of f may have kept old data
 
 	lostWrites raid.DiskSet // the liars whose loss the reports prove
+	parityFrom raid.Seq     // of a salvage
 }
 
 // restart forgets the reports: a disk was replaced, and its report describes the lost disk. Answers
@@ -122,7 +124,8 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	releaseWhy string) {
 	f.markRestored(v)
 	if len(v.RewindTo) > 0 {
-		if current, _ := reconcile(v, f.reports); current == nil || v.Forked() {
+		current, _ := reconcile(v, f.reports)
+		if current == nil || v.Forked() || f.checkSources(v, current) != nil {
 			return f.decideRewind(v, nowNs-f.startNs, waitNs)
 		}
 	}
@@ -174,8 +177,11 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: newestList(f.reports).PlacesAfter(v.LastActive)}, ""
 	}
 	best, err := reconcile(v, f.reports)
+	if err == nil {
+		err = f.checkSources(v, best)
+	}
 	if err != nil {
-		f.why, f.behind = err.Error(), behind(v, f.reports)
+		f.why, f.behind = err.Error(), behind(v, f.reports).Union(f.salvageable(v))
 		lostCommits := errors.Is(err, errLostCommits)
 		if lostCommits {
 			f.behind = heard
@@ -245,6 +251,7 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, err error) {
 	var in []diskReport
 	// For an unsure volume, Forced only says which disks not to wait for: see trustedDisks.
 	c = &choice{forced: v.Forced && !v.Unsure, unsure: v.Unsure}
+	c.forced = c.forced || (v.ParityFrom != 0 && !v.Unsure)
 	if v.Unsure {
 		var why string
 		insync, why = trustedDisks(v, reports)
@@ -267,6 +274,9 @@ func reconcile(v *raid.Volume, reports []diskReport) (c *choice, err error) {
 	}
 	if !c.forced {
 		c.liars = liars(v, in, c.c0)
+	}
+	if c.forced && v.ParityFrom != 0 { // the previous owner may have started no disk
+		c.liars, c.c0 = disksWhere(in, diskReport.blank), max(c.c0, knownCommitted(v, nil))
 	}
 	c.lostWrites = c.liars
 	c.f = reporters(in).Minus(c.liars)

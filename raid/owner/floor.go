@@ -112,5 +112,7 @@ func (o *Owner) Behind() raid.DiskSet {
 	case o.suspendedNs == 0:
 		return nil
 	}
-	return o.disks.where(func(x *disk) bool { return x.inSync && x.chain.wentBack })
+	return o.disks.where(func(x *disk) bool {
+		return x.inSync && (x.chain.wentBack || (o.fence.salvages && x.damaged && x.lost.reported))
+	})
 }

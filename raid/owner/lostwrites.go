@@ -41,12 +41,7 @@ func lacksAcked(r, witness diskReport) bool {
 // answered before any disk learns of the commit, so such a batch may have been answered, and then
 // lost from a cache. The disks that lack it are left out, and get it in a short resync.
 func (c *choice) keepNewest(v *raid.Volume, in []diskReport, insync raid.DiskSet) {
-	var flawed raid.DiskSet // the resync must not depend on these
-	for _, r := range in {
-		if r.rep.BadBlocks {
-			flawed = append(flawed, r.disk)
-		}
-	}
+	flawed := disksWhere(in, diskReport.hasBadBlocks) // the resync must not depend on these
 	for {
 		id, ok := newestAt(v, in, c.f, c.end+1)
 		if !ok {
@@ -71,8 +66,7 @@ func (c *choice) keepNewest(v *raid.Volume, in []diskReport, insync raid.DiskSet
 func (o *Owner) reportLiars() {
 	for _, r := range o.fence.reports {
 		x := o.disks.find(r.disk)
-		blank := r.gone || (r.rep.Damaged && r.rep.Start == 0)
-		if x != nil && !blank && o.fence.choice.lostWrites.Has(r.disk) {
+		if x != nil && !r.gone && !r.blank() && o.fence.choice.lostWrites.Has(r.disk) {
 			o.reportLostWrites(x, "its part of the volume must be rebuilt from the other disks")
 		}
 	}
@@ -115,7 +109,7 @@ func (o *Owner) repairLostWrites() {
 
 // mayRepair reports whether k other disks can supply the blocks of x in an extent.
 func (o *Owner) mayRepair(x *disk, extent uint32) bool {
-	if !x.readable() || o.release.on || !o.mayCopy() {
+	if !x.readable() || o.release.on || !o.mayCopy() || o.salvaging() {
 		return false
 	}
 	if int(extent) >= len(o.v.Extents) {

@@ -54,6 +54,7 @@ type Owner struct {
 	copies       copies
 	scrub        scrubber
 	forcedResync forcedResync
+	parity       parityRepair
 	migration    *migrator // nil: no migration
 	written      writtenTables
 	claims       *claims // separate, so that a budget does not keep a discarded owner in memory
@@ -420,8 +421,9 @@ func (o *Owner) activeStep() {
 	o.watchMembers()
 	o.settle()
 	o.resyncStep()
+	o.salvageStep()
 	o.repairLostWrites()
-	if o.migration != nil {
+	if o.migration != nil && !o.salvaging() {
 		o.migrationStep()
 		o.lists.noteCopied(o.migration.full())
 	}

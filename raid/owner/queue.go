@@ -111,13 +111,13 @@ type barrier struct {
 func (o *Owner) Admitting() bool { return o.writable() && !o.queueUses(1) }
 
 func (o *Owner) writable() bool {
-	return o.state == raid.OwnerActive && !o.release.on && o.suspendedNs == 0 && o.disks.chained()
+	return o.state == raid.OwnerActive && !o.release.on && o.suspendedNs == 0 && o.disks.chained() && !o.salvaging()
 }
 
 // AdmittingReads reports whether reads are admitted: also while the volume is suspended, since k
 // in-sync disks can serve some of them (A.4.4).
 func (o *Owner) AdmittingReads() bool {
-	return o.state == raid.OwnerActive && !o.release.on && !o.queueUses(1) && o.disks.chained()
+	return o.state == raid.OwnerActive && !o.release.on && !o.queueUses(1) && o.disks.chained() && !o.salvaging()
 }
 
 // Crowded reports whether half of the queue is used. The rest is for initiators with few requests

@@ -43,6 +43,13 @@ func (o *Owner) readCopy(c *fillJob) {
 	switch {
 	case c.kind == jobScrub:
 		n = o.v.Layout.Width()
+	case c.kind == jobSalvage:
+		n = 0
+		for _, x := range o.shards.extent(c.key.Extent) {
+			if x.inSync {
+				n++
+			}
+		}
 	case c.kind == jobMigrate:
 		role, _ := o.geo.Held(c.x.id, c.key)
 		c.sourceRole = raid.Roles(0).With(role)
@@ -112,6 +119,10 @@ func (o *Owner) sourcesReplied(c *fillJob) {
 		o.compare(c)
 		return
 	}
+	if c.kind == jobSalvage {
+		o.repairParity(c)
+		return
+	}
 	n := c.shortBy(o.v.Layout.K)
 	switch {
 	case n > 0 && (o.moreSources(c, n) || c.wait > 0):
@@ -149,7 +160,7 @@ func (o *Owner) sendFill(c *fillJob) {
 		o.scrub.Lost += o.forcedResync.lose(c.join, len(lost))
 		c.join.lost.add(c.key, lost)
 	}
-	if len(lost) > 0 && !o.forcedResync.short { // otherwise one event reports all lost rows
+	if len(lost) > 0 && !o.forcedResync.short && !c.damage.reported { // otherwise one event reports all lost rows
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"%d blocks of extent %d are lost, the first is %d (volume offset %d): "+
 				"the resync of disk %d continues without the blocks that it lacks",

@@ -16,6 +16,7 @@ const (
 	jobResync                      // rebuilds a region for a joining disk (A.4.5)
 	jobMigrate                     // copies a region to a destination shard
 	jobRelayout                    // a Fill that the recoder has sent; only its reply is awaited
+	jobSalvage                     // reads a region from all in-sync disks: see repairParity
 )
 
 // bulk reports whether jobs of this kind fill whole shards, as opposed to fixing or checking
@@ -63,7 +64,7 @@ type damage struct {
 	why    string // may be empty
 	blocks int    // that it could not read, or not as they were written
 
-	reported bool // by the disk when it was opened; one event covers all such repairs
+	reported bool // one event covers all repairs after a power cut
 }
 
 // regionJob returns a job for a whole region.

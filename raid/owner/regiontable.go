@@ -93,6 +93,7 @@ func (t *regionTable) streamLost(d raid.DiskID) {
 // eachTable calls do for all region tables of the owner.
 func (o *Owner) eachTable(do func(*regionTable)) {
 	do(&o.scrub.table)
+	do(&o.parity.table)
 	if o.migration != nil {
 		do(&o.migration.table)
 	}

@@ -37,12 +37,16 @@ func (f *fencing) decideRewind(v *raid.Volume, waitedNs, waitNs int64) (c *raid.
 		return nil, ""
 	}
 	best, why := rewindChoice(v, f.reports, v.RewindTo.And(v.RewindCandidates()))
+	if v.Salvage {
+		best, why = salvageChoice(v, f.reports, v.RewindTo.And(v.RewindCandidates())), "too few disks hold data"
+	}
 	if best == nil {
 		f.cancelsRewind = true
 		return nil, "the rewind is cancelled: " + why
 	}
 	f.choice, best.rewinds = best, true
-	return &raid.VolumeCommand{Kind: raid.CmdActivate, Rewind: true, F: best.f, C0: best.c0, End: best.end}, ""
+	return &raid.VolumeCommand{Kind: raid.CmdActivate, Rewind: true, F: best.f, C0: best.c0, End: best.end,
+		ParityFrom: best.parityFrom}, ""
 }
 
 // historyFor returns the ends of epochs for a disk's Start. A rewind may keep an image from an

@@ -34,6 +34,7 @@ type trace struct {
 	scrubNs   int64      // Config's, as is:
 	scrub     ScrubStatus
 	floor     Floor
+	salvages  bool // as from feature level 16 on
 	noFloors  bool // as below feature level 15
 	distance  func(DiskID) Distance
 	want      map[int]byte // by block: what the last acknowledged write left there
@@ -122,6 +123,9 @@ func (tr *trace) takeover() *tracedOwner {
 	}
 	if tr.rosters && !tr.noFloors {
 		w.o.RevealFloors()
+	}
+	if tr.salvages {
+		w.o.AllowSalvage()
 	}
 	tr.owners = append(tr.owners, w)
 	for _, m := range tr.disks {

@@ -57,7 +57,7 @@ func newMap(v *Volume) *Map {
 	}
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K,
 		UnitBlocks: l.UnitBytes / raid.BlockBytes}
-	cfg.CopyOf = p.CopyOf
+	cfg.CopyOf, cfg.Salvages = p.CopyOf, v.Conf.Data.Salvages
 	cfg.Written, cfg.Guard = v.Owner.Written, v.Owner.Guard()
 	cfg.BatchBlocks = v.Owner.BatchBlocks
 	if o := v.Conf.Origin; o != nil {

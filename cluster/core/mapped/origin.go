@@ -139,6 +139,9 @@ func (v *Volume) FollowFamily(was *membership.Volume) {
 			m.upkeep.lookedNs = 0
 		}
 	}
+	if v.Map != nil { // it is older than the Activate of a salvage
+		v.Map.Blocks.SetSalvages(now.Data.Salvages)
+	}
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
 		v.Map.Origin.DropWaiting()
 	}

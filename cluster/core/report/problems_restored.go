@@ -104,9 +104,16 @@ func (s *Status) wentBackProblems(volumes []*VolumeStatus) {
 			closest[key] = v.WentBack
 		}
 	}
+	needsOldData := func(v *VolumeStatus) bool { return !v.WentBack.Forked() && len(v.WentBack.Awaited) == 0 }
+	first := slices.IndexFunc(volumes, needsOldData)
+	several := slices.ContainsFunc(volumes[first+1:], needsOldData)
 	for _, v := range volumes {
 		kind := "volumes are not served (" + s.WentBackText(closest[situation(v.WentBack)]) + ")"
-		s.wentBackProblem(v).among(kind, v.Address)
+		if several && needsOldData(v) {
+			s.wentBackProblemFor(v, true).among(kind, v.Address)
+		} else {
+			s.wentBackProblem(v).among(kind, v.Address)
+		}
 	}
 }
 
@@ -123,10 +130,16 @@ func (b *WentBack) datesBetterThan(other *WentBack) bool {
 
 const undoRestore = "put the current disks back, or restore all machines from images of the same moment"
 
-func (s *Status) wentBackProblem(v *VolumeStatus) *Problem {
+func (s *Status) wentBackProblem(v *VolumeStatus) *Problem { return s.wentBackProblemFor(v, false) }
+
+// wentBackProblemFor advises one command for all such volumes if withOthers is set.
+func (s *Status) wentBackProblemFor(v *VolumeStatus, withOthers bool) *Problem {
 	b := v.WentBack
 	force := func(flag string) string {
 		command := refusal.Command("volume", "force", v.Address, flag)
+		if withOthers {
+			command = refusal.Command("volume", "force", "--all", flag)
+		}
 		switch {
 		case membership.CapCommitFloors.At(s.FeatureLevel):
 			return command
@@ -136,7 +149,7 @@ func (s *Status) wentBackProblem(v *VolumeStatus) *Problem {
 		return "clade upgrade finish, then " + command
 	}
 	do := undoRestore
-	fallback := "the newer data is lost permanently, to continue with the older data: " + force("--old-data")
+	fallback := "the newer data is lost permanently, as after a power cut, to continue with the older data: " + force("--old-data")
 	switch {
 	case v.Forcing != nil && v.Forcing.Rewinding:
 		do, fallback = "nothing, if its disks are available: the volume is being rewound", ""

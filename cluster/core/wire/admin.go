@@ -23,6 +23,8 @@ type RewindPlan struct {
 	Disks raid.DiskSet `json:"disks,omitempty"` // for membership.Force.Rewind
 	Why   string       `json:"why,omitempty"`   // why there are none
 
+	Salvage raid.DiskSet `json:"salvage,omitempty"` // for membership.KeepSide, instead of Disks
+
 	Restored raid.DiskSet `json:"restored,omitempty"` // stale disks that hold an older image
 
 	Sides   raid.Sides   `json:"sides,omitzero"`    // of a fork

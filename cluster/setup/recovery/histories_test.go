@@ -42,7 +42,7 @@ func TestThePreviewNamesWhatTwoHistoriesDoNotShare(t *testing.T) {
 			t.Errorf("want %q: %t, in:\n%s", phrase, want, text)
 		}
 	}
-	if lost, _ := p.Losses(nil); len(lost) != 1 || lost[0] != "db" {
+	if lost, _ := p.Losses(nil); len(lost) != 2 || lost[0] != "db" {
 		t.Errorf("the operator must accept a loss of %v", lost)
 	}
 }

@@ -70,6 +70,8 @@ type Volume struct {
 
 	Sides []VolumeSide `json:"sides,omitempty"` // in the order of Plan.Sides
 
+	losesInherited bool // that ancestor loses more than its newest writes
+
 	effects string // the end of Says: what keeping one of two histories does to its size and disks
 }
 
@@ -98,7 +100,7 @@ func (p *Plan) Losses(accepted []string) (lost []string, unknown []string) {
 	}
 	for i := range p.Volumes {
 		v := &p.Volumes[i]
-		if v.Loss != membership.LossNone && !slices.ContainsFunc(accepted, v.called) {
+		if (v.Loss != membership.LossNone || v.losesInherited) && !slices.ContainsFunc(accepted, v.called) {
 			lost = append(lost, cmp.Or(v.Name, fmt.Sprintf("#%d", v.ID)))
 		}
 	}
@@ -191,7 +193,7 @@ func (p *Plan) noteNVMeHosts() {
 }
 
 // inheritLosses reports a parent's loss for each clone that depends on it, which would otherwise
-// look whole. Accepting the parent's loss accepts that of its clones.
+// look whole. An operator has to name the clone too, unless the parent loses only its newest writes.
 func (p *Plan) inheritLosses() {
 	for i := range p.Volumes {
 		damaged := &p.Volumes[i]
@@ -205,6 +207,7 @@ func (p *Plan) inheritLosses() {
 		for j := range p.Volumes {
 			v := &p.Volumes[j]
 			isClone := slices.ContainsFunc(clones, func(c *membership.Volume) bool { return c.ID() == v.ID })
+			v.losesInherited = v.losesInherited || (isClone && damaged.Loss != membership.LossNewer)
 			if isClone && v.Parent == "" {
 				v.Parent = damaged.Address
 				if v.Loss == membership.LossNone && p.Histories != "" {

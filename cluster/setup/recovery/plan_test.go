@@ -57,6 +57,9 @@ func TestAParentsLossIsReportedForItsClones(t *testing.T) {
 	if says := p.Volumes[0].Says; !strings.HasSuffix(says, "its clones: v2, v3") {
 		t.Errorf("the parent: %s", says)
 	}
+	if lost, _ := p.Losses([]string{"v1"}); fmt.Sprint(lost) != "[v2 v3]" {
+		t.Errorf("besides the parent, the operator must accept a loss of %v", lost)
+	}
 	for i, affected := range []bool{true, true, false} {
 		v := p.Volumes[i+1]
 		if (v.Parent == "e7.1") != affected || strings.Contains(v.Says, "nothing is lost") == affected {

@@ -64,11 +64,16 @@ If disks were restored from older images, and the current ones are lost, --old-d
 the volume to the images. If the volume was already written to after such a restore, it has
 two histories: --dry-run compares them, and --keep chooses one.
 
+After a power cut in which too many disks lost their caches, --old-data rewinds the volume if
+its disks hold one consistent state. Otherwise it keeps every data block and recomputes the
+parity. With --all instead of VOLUME, it does that for every volume whose disks lost writes.
+
 Exit codes: 0 the volume is served, 4 not confirmed, not necessary or not possible.`
 
 // forceFlags are the flags of clade volume force.
 type forceFlags struct {
 	dryRun, oldData, noRewind bool
+	all                       bool
 	name, keep                string
 }
 
@@ -76,6 +81,8 @@ func (f forceFlags) check(cmd *cobra.Command) error {
 	switch {
 	case f.oldData && f.noRewind:
 		return cli.WrongUsage(cmd, "give either --old-data or --no-rewind")
+	case f.all && (!f.oldData || f.keep != ""):
+		return cli.WrongUsage(cmd, "--all needs --old-data, and cannot be combined with --keep")
 	case f.keep == "":
 	case f.keep != keepOriginal && f.keep != keepRestored:
 		return cli.WrongUsage(cmd, "--keep must be original or restored")
@@ -103,9 +110,10 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 	var flags forceFlags
 	cmd := &cobra.Command{
 		Use: "force VOLUME", Short: "Bring a volume back online after it has permanently lost too many disks",
-		Args:    cli.ExactArgs(1),
-		Long:    volumeForceHelp,
-		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db",
+		Args: cli.ExactArgs(1),
+		Long: volumeForceHelp,
+		Example: "  clade volume force db --dry-run\n  clade volume force db\n  clade volume force db --confirm db\n" +
+			"  clade volume force --all --old-data --confirm all",
 		RunE: about(env, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
 			v *report.VolumeStatus) error {
 			if err := flags.check(cmd); err != nil {
@@ -167,6 +175,23 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 			return env.out.print(cmd, v, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns)) })
 		}),
 	}
+	forceOne, oneVolume := cmd.RunE, cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case !flags.all:
+			return oneVolume(cmd, args)
+		case len(args) > 0:
+			return cli.WrongUsage(cmd, "give either VOLUME or --all")
+		}
+		return flags.check(cmd)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if flags.all {
+			return forceAll(cmd, env, flags)
+		}
+		return forceOne(cmd, args)
+	}
+	cmd.Flags().BoolVar(&flags.all, "all", false, "with --old-data: every volume whose disks have lost writes")
 	cli.DryRunFlag(cmd, &flags.dryRun, "show what would be lost, and change nothing")
 	cmd.Flags().StringVar(&flags.name, "confirm", "", "name of the volume, instead of typing it when asked")
 	cmd.Flags().BoolVar(&flags.oldData, "old-data", false,

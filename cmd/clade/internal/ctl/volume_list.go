@@ -17,6 +17,7 @@ import (
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
+	"clade/raid"
 )
 
 func volumeListCommand(env *commandEnv) *cobra.Command {
@@ -213,8 +214,14 @@ func snapshotsCell(v *report.VolumeStatus) string {
 	return fmt.Sprint(v.Space.Snapshots)
 }
 
+// currentDisks returns the in-sync disks without those that have lost their data. The metadata lists
+// such disks as long as the volume cannot do without them.
+func currentDisks(v *report.VolumeStatus) raid.DiskSet {
+	return v.InSync.Minus(v.Behind).Minus(v.GivenUp)
+}
+
 func inSyncCell(v *report.VolumeStatus) string {
-	return fmt.Sprintf("%d/%d", len(v.InSync.Minus(v.Behind)), len(v.InSync)+len(v.Stale))
+	return fmt.Sprintf("%d/%d", len(currentDisks(v)), len(v.InSync)+len(v.Stale))
 }
 
 func yesNo(b bool) string {

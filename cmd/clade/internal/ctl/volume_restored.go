@@ -30,6 +30,7 @@ type sidePlan struct {
 	Keep     string           `json:"keep,omitempty"`
 	Batches  raid.Sides       `json:"batches,omitzero"`  // of writes that only one history has
 	Unheard  raid.DiskSet     `json:"unheard,omitempty"` // disks that may hold more of them
+	Salvage  bool             `json:"salvage,omitempty"` // the disks in Rewind keep their data blocks as they are
 
 	status *report.LocalStatus
 }
@@ -87,6 +88,9 @@ func (r rescue) planSides(ctx context.Context, s *report.LocalStatus, keep strin
 		return p, nil
 	}
 	p.Rewind, p.NoRewind = survey.Disks, survey.Why
+	if len(survey.Salvage) > 0 {
+		p.Rewind, p.Salvage = survey.Salvage, true
+	}
 	if len(p.Rewind) > 0 {
 		p.Effects = rewindEffects(v, p.Clones)
 	}
@@ -116,7 +120,8 @@ func (p *sidePlan) command(v *report.VolumeStatus, oldData bool) (*membership.Ke
 			"first run: clade disk detach %d", b.Disks[0]),
 			"volume %s has no consistent older state: %s", named(v), p.NoRewind)
 	}
-	return &membership.KeepSide{Vol: v.ID, LastActive: b.LastActive, Fork: b.Fork, Rewind: p.Rewind}, nil
+	return &membership.KeepSide{Vol: v.ID, LastActive: b.LastActive, Fork: b.Fork, Rewind: p.Rewind,
+		Salvage: p.Salvage}, nil
 }
 
 func (p *sidePlan) write(w io.Writer) {
@@ -132,6 +137,14 @@ func (p *sidePlan) write(w io.Writer) {
 			lastWriteText(p.Batches.Original, "after", b.AtMs))
 	}
 	switch {
+	case p.Salvage:
+		line("The disks have lost different writes. The volume keeps every data block on %s, and its parity is "+
+			"recomputed. Blocks that were written since the oldest disk's state hold old or new data, or are "+
+			"unreadable until they are written again. Check the volume's file system afterwards.", s.Located(p.Rewind))
+		if p.mapped {
+			line("The volume is thin or has had snapshots. Where its block map has changed in that time, older " +
+				"blocks and snapshots may be wrong or unreadable too.")
+		}
 	case !b.Forked():
 		line("The whole volume will be rewound to the contents of %s, as after a power cut. All later writes are "+
 			"discarded, also on disks that return; their amount is unknown.", s.Located(p.Rewind))
@@ -172,12 +185,16 @@ func (r rescue) awaitSide(ctx context.Context, c *membership.KeepSide) (now *rep
 	switch err = cmp.Or(ctx.Err(), err); {
 	case err != nil:
 		return nil, "", err
+	case !served && c.Salvage && now.Rewinds > v.Rewinds:
+		text = "is salvaged, and will be served when its parity is recomputed: clade status --watch"
 	case !served:
 		return nil, "", refusal.Fail(refusal.Failed, "See: clade status", "volume %s is not served yet", named(v))
 	case len(c.Rewind) == 0:
 		text = "is served with the restored history"
 	case now.Rewinds == v.Rewinds:
 		text = "was not rewound: its current disks are back, and no write is lost"
+	case c.Salvage:
+		text = "is salvaged from " + c.Rewind.Text() + ", and is served; check its file system before you mount it"
 	default:
 		text = "is rewound to the data on " + c.Rewind.Text() + ", and is served"
 	}

@@ -78,7 +78,7 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	if v.Strict {
 		line("strict", "yes: the disks confirm the lease before each read")
 	}
-	line("in sync", "%s", v.InSync.Text())
+	line("in sync", "%s", currentDisks(v).Text())
 	if len(v.Stale) > 0 {
 		line("stale", "%s, until resynced", raid.DiskSet(v.Stale).Text())
 	}

@@ -1,0 +1,196 @@
+package blockmap
+
+import (
+	"slices"
+
+	"clade/raid"
+)
+
+// After a salvage (docs/dev/power-cuts.md), the blocks of the map may be from different moments. The
+// map is then mended before its first request, so that the damage does not spread to later writes:
+//
+//   - Every block that a tree names is marked as allocated (MEND_BITMAP). Blocks may leak.
+//   - Snapshots that are newer than the head are dropped, and the head's generation rises above
+//     that of every entry (MEND_TABLE).
+//   - If the live tree names a block that was never stored, the entry returns to that of the newest
+//     snapshot, of which the lost block was a copy (MEND_TREE).
+//
+// An unreadable tree block is skipped, with all blocks below it.
+
+const (
+	mendEntriesMax     = 1 << 14 // per turn
+	mendChangedMax     = 32      // bitmap blocks in a commit
+	lostGenerationsMax = 64      // that may have begun after the head was written
+)
+
+// mender is the position of a depth-first walk over all trees.
+type mender struct {
+	started bool
+	pending []mendItem      // a stack
+	visited map[uint64]bool // tree blocks; snapshots share most of them
+}
+
+// mendItem is an entry that has yet to be visited. It covers the logical blocks from l on.
+type mendItem struct {
+	e     entry
+	depth int
+	l     uint64
+	live  bool   // it is in the live tree
+	above uint64 // the tree block that holds it, unless it is a root
+}
+
+// SetSalvages updates Config.Salvages. It has to be current before the owner admits requests.
+func (m *Map) SetSalvages(n uint32) { m.cfg.Salvages = n }
+
+// needsMend reports whether the head is from before the last salvage.
+func (m *Map) needsMend() bool { return m.known && m.head.mended != m.cfg.Salvages && !m.readOnly() }
+
+// mend does one turn's work. An owner that ends before the last commit leaves all of it to the next.
+func (m *Map) mend() {
+	wanted := m.known || len(m.waiting)+len(m.Snapshots.jobs) > 0
+	if m.cfg.Salvages == 0 || !wanted || !m.admits || !m.loadHead() || !m.needsMend() {
+		return
+	}
+	w := &m.mender
+	m.loader.lack = 0
+	if !w.started && !m.Snapshots.loadTable() && !m.loader.unreadable() {
+		return
+	}
+	m.change.begin()
+	if !w.started {
+		m.mendTable()
+		m.startMend()
+	}
+	for n := 0; len(w.pending) > 0 && n < mendEntriesMax && len(m.change.blocks) < mendChangedMax; n++ {
+		if !m.mendNext() {
+			break
+		}
+	}
+	if len(w.pending) == 0 {
+		m.head.mended, m.mender = m.cfg.Salvages, mender{}
+	} else if len(m.change.blocks) == 0 {
+		return
+	}
+	o := m.ops.take(Write)
+	o.then = func(raid.DoneKind, [][]byte) {} // if it is dropped, the map forgets the walk too
+	m.commit(o)
+}
+
+// mendTable makes the snapshot table and the head agree on the parent of the live volume. Otherwise
+// deleting a snapshot would free blocks that the live volume still uses.
+func (m *Map) mendTable() {
+	k := &m.Snapshots
+	newest := uint32(0)
+	for i := range k.table {
+		if k.table[i].Gen >= m.head.gen {
+			k.table[i] = Snapshot{}
+			k.tabled(i)
+		}
+		newest = max(newest, k.table[i].Gen)
+	}
+	if k.table != nil && m.head.parent != 0 && k.slot(m.head.parent) < 0 {
+		m.head.parent = newest
+	}
+}
+
+func (m *Map) startMend() {
+	m.mender = mender{started: true, visited: map[uint64]bool{}, pending: []mendItem{{e: m.head.clone.base}}}
+	for _, s := range m.Snapshots.table {
+		if s.Gen != 0 && s.Gen != m.head.deleting { // that tree names blocks that were freed
+			m.mender.pending = append(m.mender.pending, mendItem{e: s.root})
+		}
+	}
+	m.mender.pending = append(m.mender.pending, mendItem{e: m.head.root, live: true})
+}
+
+// mendNext visits one entry. It returns false if a block has to be read first.
+func (m *Map) mendNext() bool {
+	w := &m.mender
+	item := w.pending[len(w.pending)-1]
+	place, named := m.named(item.depth, item.l, item.e)
+	var children []mendItem
+	if named && m.plausible(item.e) && !w.visited[place] {
+		m.loader.lack = 0
+		if !m.markAllocated(place) && !m.loader.unreadable() {
+			return false
+		}
+		if item.depth < m.shape.levels {
+			b := m.loader.block(place)
+			if b == nil && !m.loader.unreadable() {
+				return false
+			}
+			children = m.childrenOf(item, b)
+			if b != nil && children == nil && item.live {
+				return m.revertEntry(&w.pending[len(w.pending)-1])
+			}
+			w.visited[place] = true
+		}
+		m.head.gen = max(m.head.gen, item.e.gen())
+	}
+	w.pending = append(w.pending[:len(w.pending)-1], children...)
+	return true
+}
+
+// revertEntry replaces an entry of the live tree with the newest other one that an ancestor has in
+// its position. It returns false if a block has to be read first.
+func (m *Map) revertEntry(item *mendItem) bool {
+	k := &m.Snapshots
+	older := entry(0)
+	for gen := m.head.parent; gen != 0 && k.slot(gen) >= 0; gen = k.table[k.slot(gen)].Parent {
+		if gen == m.head.deleting {
+			continue
+		}
+		path, ok := m.walk(k.table[k.slot(gen)].root, item.l)
+		if !ok {
+			item.live = !m.loader.unreadable()
+			return !item.live
+		}
+		if path[item.depth] != item.e {
+			older = path[item.depth]
+			break
+		}
+	}
+	if item.depth == 0 {
+		m.head.root = older
+	} else if above := m.loader.block(item.above); above != nil {
+		above.setEntry(m.shape.index(item.depth-1, item.l), older)
+		m.change.touch(above)
+	} else {
+		item.live = !m.loader.unreadable()
+		return !item.live
+	}
+	item.e, item.live = older, false
+	return true
+}
+
+// markAllocated reports false if the block's bitmap is not in memory.
+func (m *Map) markAllocated(place uint64) bool {
+	_, bitmap, bit := m.space.page(place)
+	b := m.loader.block(bitmap)
+	if b != nil && b.bit(bit) != (place >= m.cfg.Home) { // the bit of a home block means "freed"
+		m.alloc.flip(place, 1)
+	}
+	return b != nil
+}
+
+// childrenOf returns the entries of a tree block, or nil if it is unreadable, empty, or holds other
+// data.
+func (m *Map) childrenOf(parent mendItem, b *block) (children []mendItem) {
+	if b == nil || isZero(b.data) {
+		return nil
+	}
+	for i := range uint64(1) << m.shape.fanBits {
+		l := parent.l + i<<m.shape.bits(parent.depth+1)
+		children = append(children, mendItem{b.entry(i), parent.depth + 1, l, parent.live, b.place})
+	}
+	if slices.ContainsFunc(children, func(child mendItem) bool { return !m.plausible(child.e) }) {
+		return nil
+	}
+	return children
+}
+
+func (m *Map) plausible(e entry) bool {
+	place, placed := e.place()
+	inPool := !placed || (m.cfg.contains(place) && m.space.allocatable(place))
+	return inPool && e.gen() <= m.head.gen+lostGenerationsMax
+}

@@ -1,0 +1,256 @@
+package owner
+
+import (
+	"bytes"
+	"fmt"
+	"maps"
+	"slices"
+
+	"clade/raid"
+)
+
+// If more than m disks have lost different writes, no k of them may match. At an operator's request
+// the volume is then salvaged: every disk keeps its data blocks, and the owner recomputes the parity
+// of the regions that may differ. The volume is served when that is done (docs/dev/power-cuts.md).
+
+const (
+	// salvageGap separates the seqs after a salvage from those of lost batches. A disk may have
+	// kept blocks of a batch that no journal knows any more.
+	salvageGap = 1 << 24
+	// recentSteps is how many steps of the in-sync list a stale disk may have missed, to count as a
+	// victim of the same power cut. A disk that left earlier would bring back much older data.
+	recentSteps = 12
+
+	salvageWindow  = 8 // regions that are read simultaneously
+	salvageRetryNs = 100 * ms
+)
+
+// AllowSalvage tells the owner that an operator can salvage the volume.
+func (o *Owner) AllowSalvage() { o.fence.salvages = true }
+
+// PlanSalvage returns the disks whose data blocks a salvage would keep, by their replies to a
+// Fence, or nil if they are too few.
+func PlanSalvage(v *raid.Volume, reports map[raid.DiskID]*raid.Report) raid.DiskSet {
+	if c := salvageChoice(v, sortedReports(reports), v.RewindCandidates()); c != nil {
+		return c.f
+	}
+	return nil
+}
+
+// salvageChoice keeps all candidates that held the volume when the power failed.
+func salvageChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet) *choice {
+	c := &choice{forced: true, end: knownCommitted(v, reports), parityFrom: noSeq}
+	newest := newestList(reports)
+	for _, r := range reports {
+		if r.gone || r.blank() || !candidates.Has(r.disk) {
+			continue
+		}
+		if list := r.rep.InSyncList; list != nil && list.Places.Extents > 0 && list.Places.Moved != v.Moved {
+			continue // it may lack migrated shards, whose data is old
+		}
+		complete := r.rep.Commit
+		if r.rep.Damaged { // a Start may have raised its commit point since
+			complete = max(r.rep.Applied, r.rep.Base)
+		}
+		if m := v.Member(r.disk); !m.InSync {
+			if !r.leftJustBefore(newest) {
+				continue
+			}
+			complete = min(complete, m.Stale)
+		}
+		c.f = append(c.f, r.disk)
+		c.parityFrom, c.end = min(c.parityFrom, complete+1), max(c.end, r.rep.EndSeq)
+	}
+	if v.Forked() || !v.EveryExtentKeeps(c.f) {
+		return nil
+	}
+	c.end += salvageGap
+	c.c0 = c.end
+	return c
+}
+
+const noSeq = ^raid.Seq(0)
+
+// blank reports whether the disk has never served the volume, as a replacement for a lost one.
+func (r diskReport) blank() bool { return r.rep.Damaged && r.rep.Start == 0 }
+
+// leftJustBefore reports whether a stale disk was in sync until shortly before the newest list.
+func (r diskReport) leftJustBefore(newest *raid.InSyncList) bool {
+	own := r.rep.InSyncList
+	return own != nil && own.In.Has(r.disk) && own.Epoch == newest.Epoch && own.Steps()+recentSteps >= newest.Steps()
+}
+
+// disksWhere returns the disks whose reports pass a test.
+func disksWhere(reports []diskReport, test func(diskReport) bool) (out raid.DiskSet) {
+	for _, r := range reports {
+		if !r.gone && test(r) {
+			out = append(out, r.disk)
+		}
+	}
+	return out
+}
+
+func (r diskReport) hasBadBlocks() bool { return r.rep.BadBlocks }
+
+// errBadSources says why a volume needs a salvage although k disks have all batches.
+var errBadSources = fmt.Errorf("%s: the disks that have all writes also have bad blocks", TooFewIntact)
+
+// checkSources refuses to wipe disks whose blocks the others could not rebuild. A row with a bad
+// block would also lose the wiped disk's block, however old that is.
+func (f *fencing) checkSources(v *raid.Volume, c *choice) error {
+	wipesData := func(r diskReport) bool { return c.lostWrites.Has(r.disk) && !r.blank() }
+	flawed := disksWhere(f.reports, diskReport.hasBadBlocks)
+	salvageable := f.salvages && len(v.RewindCandidates()) > 0
+	if salvageable && len(disksWhere(f.reports, wipesData)) > 0 && !v.EveryExtentKeeps(c.f.Minus(flawed)) {
+		return errBadSources
+	}
+	return nil
+}
+
+// salvageable returns the in-sync disks that are damaged or have bad blocks, but still hold data.
+func (f *fencing) salvageable(v *raid.Volume) raid.DiskSet {
+	if !f.salvages || salvageChoice(v, f.reports, v.RewindCandidates()) == nil {
+		return nil
+	}
+	flawed := func(r diskReport) bool { return (r.rep.Damaged || r.rep.BadBlocks) && !r.blank() }
+	return disksWhere(f.reports, flawed).And(v.InSync())
+}
+
+// parityRepair is the progress of a salvage. It visits one extent at a time, and reads each region
+// that may differ until it finds nothing to repair there.
+type parityRepair struct {
+	extent  uint32
+	table   regionTable
+	planned bool
+	regions map[uint32]int // that have yet to be found consistent, and how often each was compared
+	round   []uint32       // those that have yet to be read in this round
+	nextNs  int64          // of the next round
+	lost    uint64         // rows
+	marks   join           // counts the jobs that mark parity blocks as lost
+}
+
+// salvaging reports whether parity may not match its data, so that nothing may be rebuilt from it.
+func (o *Owner) salvaging() bool { return o.v.ParityFrom != 0 }
+
+const salvagingText = "its parity is being recomputed after a salvage"
+
+// salvageStep continues the repair of parity, and tells Raft when it is complete.
+func (o *Owner) salvageStep() {
+	p := &o.parity
+	unreadable := func(x *disk) bool { return x.inSync && !x.readable() }
+	if !o.salvaging() || o.release.on || slices.ContainsFunc(o.disks, unreadable) {
+		return
+	}
+	for int(p.extent) < len(o.v.Extents) {
+		if !p.planned && !o.planParity() {
+			return
+		}
+		if len(p.regions) > 0 || len(o.copies) > 0 {
+			o.readSuspectRegions()
+			return
+		}
+		p.extent, p.planned = p.extent+1, false
+	}
+	if o.mayPropose() {
+		o.scrub.Lost = max(o.scrub.Lost, p.lost)
+		o.propose(raid.VolumeCommand{Kind: raid.CmdSalvaged})
+	}
+}
+
+// planParity lists the regions of the present extent that some disk has changed since the oldest
+// disk was complete. It reports whether the disks have answered.
+func (o *Owner) planParity() bool {
+	p := &o.parity
+	if !p.table.knows(p.extent) {
+		if p.table.due(o.now, p.extent) {
+			o.askRegions(&p.table, p.extent)
+		}
+		return false
+	}
+	p.planned, p.regions, p.nextNs = true, map[uint32]int{}, 0
+	for region, changed := range p.table.changed {
+		if changed >= o.v.ParityFrom {
+			p.regions[uint32(region)] = 0
+		}
+	}
+	return true
+}
+
+func (o *Owner) readSuspectRegions() {
+	p := &o.parity
+	if len(p.round) == 0 && len(o.copies) == 0 && o.now >= p.nextNs {
+		p.round = slices.Sorted(maps.Keys(p.regions))
+		p.nextNs = o.now + salvageRetryNs
+	}
+	for len(p.round) > 0 && len(o.copies) < salvageWindow {
+		key := raid.RegionKey{Extent: p.extent, Region: p.round[0]}
+		p.round = p.round[1:]
+		o.startCopy(regionJob(jobSalvage, nil, key))
+	}
+}
+
+// repairParity takes a region that was read from all in-sync disks, and starts its repairs.
+func (o *Owner) repairParity(c *fillJob) {
+	o.endCopy(c) // the repairs need the region's lock
+	defer c.forgetRead()
+	if !c.allReplied(&o.shards) {
+		return
+	}
+	p := &o.parity
+	rebuild, discard, lost := c.sortRows(o.code, p.regions[c.key.Region] == 0)
+	p.regions[c.key.Region]++
+	consistent := true
+	for role := range c.got {
+		x := o.shards.disk(c.key.Row(0), role)
+		job := fillJob{x: x, key: c.key, first: c.first, count: c.count, damage: damage{reported: true}}
+		if len(rebuild[role]) > 0 {
+			repair := job
+			repair.kind, repair.only, consistent = jobRepair, rebuild[role], false
+			o.startCopy(&repair)
+		}
+		if len(discard[role]) > 0 {
+			job.kind, job.only, job.join, consistent = jobMarkLost, discard[role], &p.marks, false
+			o.startCopy(&job)
+		}
+	}
+	if consistent {
+		delete(p.regions, c.key.Region)
+		p.lost += lost
+	}
+}
+
+// sortRows returns by role the blocks to compute from the data, and those to mark as lost. A parity
+// cannot supply a missing data block: it may belong to other versions of the row's other blocks,
+// and would yield bytes that no host has written. Any copy of a mirror is valid. Bad blocks are
+// rebuilt only if withBad is set, because a disk may be unable to store them.
+func (c *fillJob) sortRows(code *raid.Coder, withBad bool) (rebuild, discard [][]uint32, lostRows uint64) {
+	rebuild, discard = make([][]uint32, len(c.got)), make([][]uint32, len(c.got))
+	row, buffer := make([][]byte, len(c.got)), make([]byte, raid.BlockBytes)
+	for _, no := range c.blocks() {
+		complete := c.good(no, row, code.K) == code.K && (code.K == 1 || !slices.ContainsFunc(row[:code.K], isNil))
+		if !complete {
+			lostRows++
+		}
+		for role, blocks := range c.got {
+			if blocks == nil || (complete && row[role] != nil) {
+				continue
+			}
+			stored := blocks[no-c.first]
+			switch {
+			case !complete && role >= code.K && stored != nil:
+				discard[role] = append(discard[role], no)
+			case !complete || (stored == nil && !withBad):
+			default:
+				row[role] = buffer[:0]
+				code.Rebuild(row, raid.Roles(0).With(role))
+				if !bytes.Equal(row[role], stored) {
+					rebuild[role] = append(rebuild[role], no)
+				}
+				row[role] = nil
+			}
+		}
+	}
+	return rebuild, discard, lostRows
+}
+
+func isNil(block []byte) bool { return block == nil }

@@ -1,0 +1,161 @@
+package owner_test
+
+import (
+	"slices"
+	"testing"
+
+	. "clade/raid"
+	. "clade/raid/owner"
+)
+
+func init() {
+	stories = append(stories, story{"SALVAGE_PARITY", aSalvageKeepsOlderBlocks},
+		story{"SALVAGE_DISCARD", aSalvageInventsNoBlock}, story{"SALVAGE_RESUME", aSalvageOutlivesItsOwner},
+		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk})
+}
+
+// salvageTrace is a 2+1 volume whose blocks 0 to 3 were written long ago.
+func salvageTrace(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace21(t)
+	tr.rosters, tr.salvages = true, true
+	w := tr.serve()
+	for block := range 4 {
+		w.write(block, byte(10+block))
+	}
+	tr.pass(2 * second)
+	return tr, w
+}
+
+// unequalLosses cuts the power: A keeps both writes of block 0, C one, and B's journal has a hole.
+func unequalLosses(t testing.TB) *trace {
+	tr, w := salvageTrace(t)
+	w.write(0, 20)
+	tr.pass(100 * ms)
+	parity := tr.disk(diskC).Copy()
+	w.write(0, 21)
+	tr.pass(100 * ms)
+	tr.disks[diskC-1] = parity
+	tr.disk(diskB).Damage()
+	tr.powerCut(w)
+	return tr
+}
+
+// requestSalvage waits until a takeover has stopped, and runs the operator's command.
+func (tr *trace) requestSalvage() {
+	w := tr.takeover()
+	tr.pass(second)
+	if w.o.State() == OwnerActive || len(w.o.Behind()) == 0 {
+		tr.t.Fatalf("the takeover does not ask for an operator: %+v", w.o.Status())
+	}
+	w.kill()
+	reports := map[DiskID]*Report{}
+	for _, d := range tr.disks {
+		reports[d.ID()] = d.Handle(&ReqFence{Envelope: Envelope{Epoch: tr.v.Epoch}}).Report
+	}
+	v, err := tr.v.RequestSalvage(PlanSalvage(tr.v, reports))
+	if err != nil {
+		tr.t.Fatal(err)
+	}
+	v.Epoch = v.RewindEpoch()
+	tr.set(v)
+}
+
+func (tr *trace) awaitSalvage() *tracedOwner {
+	w := tr.takeover()
+	tr.until("the volume is served", w.o.Admitting)
+	return w
+}
+
+func aSalvageKeepsOlderBlocks(t testing.TB) {
+	tr := unequalLosses(t)
+	tr.requestSalvage()
+	w := tr.awaitSalvage().restart()
+	if !tr.inSync(diskA, diskB, diskC) {
+		t.Fatalf("only %v are in sync", tr.v.InSync())
+	}
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
+	w.mustRead(1, 11) // from A's newest block and the new parity
+	tr.heal()
+}
+
+// C's parity belongs to another version of block 0, so it cannot supply block 1.
+func aSalvageInventsNoBlock(t testing.TB) {
+	tr := unequalLosses(t)
+	tr.applyOn(diskB)
+	tr.disk(diskB).LoseInPlace(RowKey{}, 1)
+	tr.requestSalvage()
+	w := tr.awaitSalvage()
+	w.mustRead(0, 21)
+	w.mustRead(3, 13)
+	tr.tokens++
+	w.o.Read(tr.now, &IO{Token: tr.tokens, Offset: BlockBytes, Bytes: BlockBytes})
+	tr.pass(second)
+	if kind, lost := w.done[tr.tokens].Kind, w.o.Status().Scrub.Lost; kind != DoneUnreadable || lost != 1 {
+		t.Fatalf("the read of the lost block ends with %v; %d rows are lost", kind, lost)
+	}
+}
+
+func aSalvageOutlivesItsOwner(t testing.TB) {
+	tr := unequalLosses(t)
+	tr.requestSalvage()
+	w := tr.takeover()
+	w.held = is[*ReqStart]
+	tr.until("the salvage has begun", func() bool { return tr.v.ParityFrom != 0 })
+	w.kill()
+	tr.awaitSalvage()
+	tr.heal()
+}
+
+// B has lost a write, and A a block. Rebuilding B would lose block 1 too, which is old.
+func noDiskIsWipedBesideBadBlocks(t testing.TB) {
+	tr, w := salvageTrace(t)
+	before := tr.disk(diskB).Copy()
+	w.write(3, 20)
+	tr.pass(100 * ms)
+	tr.disks[diskB-1] = before
+	tr.applyOn(diskA)
+	tr.powerCut(w)
+	tr.disk(diskA).LoseInPlace(RowKey{}, 1)
+	tr.requestSalvage()
+	tr.awaitSalvage().mustRead(1, 11)
+}
+
+// A disk that lost power just before the others is kept. One that left long ago has outdated blocks.
+func aSalvageSkipsALongStaleDisk(t testing.TB) {
+	for writes, want := range []DiskSet{1: {diskA, diskB, diskC}, 20: {diskA, diskC}} {
+		if want == nil {
+			continue
+		}
+		tr, w := salvageTrace(t)
+		tr.leaveOut(diskB, DiskSet{diskA, diskC})
+		for range writes {
+			w.write(0, 20)
+			tr.pass(500 * ms)
+		}
+		tr.disk(diskA).Damage()
+		tr.powerCut(w)
+		tr.restore(diskB)
+		tr.requestSalvage()
+		if !slices.Equal(tr.v.RewindTo, want) {
+			t.Fatalf("after %d writes the salvage keeps %v, want %v", writes, tr.v.RewindTo, want)
+		}
+	}
+}
+
+func TestAMirrorIsSalvagedFromAnyReadableCopy(t *testing.T) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: 4096})
+	tr.rosters, tr.salvages = true, true
+	w := tr.serve()
+	w.write(0, 1)
+	w.write(1, 2)
+	tr.pass(second)
+	tr.powerCut(w)
+	for i, d := range tr.disks {
+		tr.applyOn(d.ID())
+		d.LoseInPlace(RowKey{Block: uint32(i)}, 1)
+		d.Damage()
+	}
+	tr.requestSalvage()
+	tr.awaitSalvage()
+	tr.heal()
+}
