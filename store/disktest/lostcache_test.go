@@ -140,7 +140,8 @@ func (r *cacheRig) mustBeDamaged() {
 }
 
 var lostCacheStories = map[string]func(testing.TB){
-	"RECENT_PAGES": func(t testing.TB) { // the old page would vouch for the old block
+	"RECENT_PAGES": restoresLostPages,
+	"page and block": func(t testing.TB) { // the old page would vouch for the old block
 		r := newCacheRig(t)
 		r.put(1, 1)
 		r.idle(2500)
@@ -206,7 +207,8 @@ func TestLostCacheStories(t *testing.T) {
 	}
 }
 
-func TestALostPageIsRestoredFromItsBlocks(t *testing.T) {
+// restoresLostPages loses only pages. Their checksums are computed again from the blocks.
+func restoresLostPages(t testing.TB) {
 	r := newCacheRig(t)
 	r.put(1, 1)
 	r.put(700, 2)
