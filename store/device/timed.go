@@ -87,13 +87,17 @@ func (d *timed) ReadAt(p []byte, off int64) (int, error) {
 	return d.Device.ReadAt(p, off)
 }
 
+// prefetchesMax bounds the prefetched reads that nobody has taken. Recovery has up to 257 for each
+// of 64 regions, and would pay twice for those that are forgotten.
+const prefetchesMax = 1 << 15
+
 // Prefetch queues a read.
 func (d *timed) Prefetch(off, n int64) {
 	a := access{off, int(n)}
 	readyAt := time.Now().Add(d.enqueue(false, a))
 	d.mu.Lock()
 	defer d.mu.Unlock()
-	if d.ahead == nil || len(d.ahead) > AsyncReadsMax {
+	if d.ahead == nil || len(d.ahead) > prefetchesMax {
 		d.ahead = map[access]time.Time{}
 	}
 	d.ahead[a] = readyAt
