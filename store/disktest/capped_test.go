@@ -104,6 +104,40 @@ func cappedDiskSlowsOwnersDown(t testing.TB) {
 	c.verify()
 }
 
+func TestHostsContinueWhileAnExcessDrains(t *testing.T) { hostsContinueWhileAnExcessDrains(t) }
+
+// A long write at the end of the backlog keeps it from being parked again.
+func hostsContinueWhileAnExcessDrains(t testing.TB) {
+	c, next := newCappedRig(t, 64<<20, 1), scattered()
+	for range 2 { // chunks become reusable after two checkpoints
+		c.offer(1, 1, next)
+		c.drain()
+	}
+	c.caps = device.Caps{IOPS: 200}
+	for range 30 {
+		c.offer(1, 85, next)
+		c.run(c.disk.BeginSync())
+	}
+	c.offer(1, raid.BlocksPerRegion/2, sequential())
+	if pause := c.load(15*time.Second, func() { c.offer(1, 32, next) }); pause > 2*time.Second {
+		t.Fatalf("writes pause for %v", pause)
+	}
+}
+
+func TestANewCapIsNoticedSoon(t *testing.T) { newCapIsNoticedSoon(t) }
+
+func newCapIsNoticedSoon(t testing.TB) {
+	c := newCappedRig(t, 256<<20, 1)
+	write := c.randomWriter(8)
+	c.load(20*time.Millisecond, write)
+	c.drain()
+	c.caps = device.Caps{IOPS: 375}
+	c.load(10*time.Second, write)
+	if backlog := c.disk.Load().Backlog; backlog > 8<<20 {
+		t.Fatalf("the disk has accepted %d MiB", backlog>>20)
+	}
+}
+
 func TestACappedDiskStaysPacedAfterACrash(t *testing.T) {
 	c := newCappedRig(t, 64<<20, 1)
 	write := c.randomWriter(85)
