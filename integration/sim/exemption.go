@@ -59,6 +59,7 @@ const (
 	rewoundListing
 	lostMap
 	forgottenTakeover
+	splitOriginal
 	exemptionKinds
 )
 
@@ -111,6 +112,7 @@ var exemptionNames = [exemptionKinds]string{
 	rewoundListing:       "rewind may restore a snapshot that was never listed",
 	lostMap:              "more than m lost caches cost a part of a block map",
 	forgottenTakeover:    "system disks lose a takeover before its activation",
+	splitOriginal:        "late disks with newer writes are too few to serve",
 }
 
 // exemptions counts how often each exemption has applied.

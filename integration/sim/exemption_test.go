@@ -251,6 +251,10 @@ var finalExemptions = map[exemption]exemptionCase{
 		b.w.count.hit(entriesLost)
 		return withoutLoss || b.c.takeoverForgotten(choose(legal, fenced, active))
 	}),
+	splitOriginal: predicateCase(func(b *badState, legal bool) bool {
+		mirror := &raid.Volume{Layout: raid.Layout{K: 1, M: 1}, Members: make([]raid.Member, choose(legal, 4, 2))}
+		return b.w.originalMayBeSplit(mirror)
+	}),
 	lostMap: predicateCase(func(b *badState, legal bool) bool {
 		if legal {
 			return (&overwriter{w: b.w, mapped: true, mayLose: true}).mayLoseMap()

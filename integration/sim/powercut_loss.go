@@ -17,8 +17,10 @@ import (
 //
 //   - If the disks of more than m hosts have lost writes, each sector has its value from before the
 //     lost seconds, or one that was written during them. Only those blocks may be unreadable, and
-//     whatever a block map no longer reaches. Snapshots and sets are unchanged.
-//   - If the good copies have only returned late, no write is lost.
+//     whatever a block map no longer reaches. Once a map was salvaged, those blocks may hold
+//     anything. Snapshots and sets are unchanged.
+//   - If the good copies have only returned late, no write is lost, unless they are too few to
+//     serve the volume.
 
 // commitKnownNs is more than the time in which disks learn of a commit. Until then, a disk that
 // returns late cannot tell its batch from an unanswered one.
@@ -33,10 +35,14 @@ type lossyCut struct {
 	commanded map[raid.VolumeID]bool
 }
 
+const lastCutConcern = "last power cut"
+
+func lastCutKind(r random) cutKinds { return pick(r, cutExcess, cutExcess, cutLate, 0, 0, 0, 0, 0, 0) }
+
 // mayLoseWrites ends a third of the runs with a lossyCut. The cluster must be at rest.
 func (w *world) mayLoseWrites() {
-	r := newRandom(w.shape.seed, "last power cut")
-	kind := pick(r, cutExcess, cutExcess, cutLate, 0, 0, 0, 0, 0, 0)
+	r := newRandom(w.shape.seed, lastCutConcern)
+	kind := lastCutKind(r)
 	if kind&^w.inject.without == 0 || w.inject.without&cutData != 0 {
 		return
 	}
@@ -143,8 +149,7 @@ func (c *lossyCut) force(p *process, vol raid.VolumeID, back *report.WentBack) {
 		preview.Disks = preview.Salvage
 	}
 	switch {
-	case len(preview.Disks) == 0 && back.Forked():
-		// The late disks have kept their writes, but are too few to serve them.
+	case len(preview.Disks) == 0 && back.Forked() && w.originalMayBeSplit(w.newestState().Volume(vol).Data):
 		for _, o := range c.volumes {
 			o.mayLose = o.mayLose || o.s.vol.slot == w.newestState().Volume(vol).Slot
 		}
@@ -160,6 +165,13 @@ func (c *lossyCut) force(p *process, vol raid.VolumeID, back *report.WentBack) {
 	}
 	c.commanded[vol] = true
 	w.count.hit("command after a power cut")
+}
+
+// originalMayBeSplit reports whether the original side of a fork may lack disks. A late disk keeps
+// its newer writes, but others that it needs may have joined the restored side. One disk of a
+// mirror needs no others, unless the volume is wider than its layout.
+func (w *world) originalMayBeSplit(v *raid.Volume) bool {
+	return w.history.exempt.when(splitOriginal, v.Layout.K > 1 || len(v.Members) > v.Layout.Width())
 }
 
 // rereadSnapshots has the keepers and the grouper check everything again that they have read.

@@ -27,6 +27,16 @@ func TestSystemDisksLoseTheirCache(t *testing.T) {
 	expectCuts(t, 4, options{features: featCaches, only: true, without: cutData}, entriesLost)
 }
 
+func TestMoreThanMDisksLoseTheirCache(t *testing.T) {
+	var total totals
+	for seed := uint64(firstCutSeed); total.faults["command after a power cut"] == 0 && seed < firstCutSeed+30; seed++ {
+		if lastCutKind(newRandom(seed, lastCutConcern)) == cutExcess {
+			total.run(t, seed, options{features: featCaches, only: true, without: cutSystem})
+		}
+	}
+	total.expect(t, "command after a power cut")
+}
+
 func TestAMachineIsRestoredUnderSnapshotsAndClones(t *testing.T) {
 	expectCuts(t, 2, options{features: featImages | featClone | featSnap, only: true, without: cutExcess}, imageInRun)
 }
