@@ -98,7 +98,7 @@ var finishBrings = map[int][]string{
 		"a trash for deleted volumes: clade volume trash, clade volume undelete",
 		"the cluster restarts without an operator if system disks lose their last seconds in a power cut",
 		"disks that were swapped between two machines can stay there: clade disk attach",
-		"volumes can be salvaged if too many disks lose their caches: clade volume force --old-data",
+		"volumes can be salvaged if too many disks lose their caches in a power cut",
 	},
 }
 
