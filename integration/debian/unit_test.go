@@ -110,10 +110,11 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 	}
 	t.Logf("I/O calls: %q", inLab)
 
-	m.run(`systemctl stop clade; systemctl reset-failed; echo 'colour = "red"' >>/var/lib/clade/config.toml
+	m.run(`systemctl stop clade; systemctl reset-failed
+		sed -i "s/^listen = '.*/listen = 'nowhere:red'/" /var/lib/clade/config.toml
 		if systemctl start clade; then exit 1; fi`)
 	time.Sleep(2 * time.Second) // RestartSec is 1
-	m.run(`systemctl is-failed clade; test $(grep -c 'no key.*colour' /unit.log) = 1`)
+	m.run(`systemctl is-failed clade; test $(grep -c 'listen: port .red' /unit.log) = 1`)
 }
 
 // fakeSATADisk adds a drive, and a smartctl that prints its own capabilities.
