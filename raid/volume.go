@@ -85,9 +85,10 @@ type Volume struct {
 	RewindTo DiskSet `json:"rewind_to,omitempty"`
 	Rewinds  uint32  `json:"rewinds,omitempty"`
 
-	// Salvage says that the disks in RewindTo need not match: each keeps its data blocks. Afterwards
-	// ParityFrom is the first batch that some of them may lack, until the parity of all regions that
-	// have changed since is recomputed. Salvages counts how often that has happened. Level 16.
+	// Salvage says that the disks in RewindTo need not match: each keeps its data blocks.
+	// Afterwards ParityFrom is the first batch that some of them may lack, until the parity of all
+	// regions that have changed since is recomputed. Salvages counts how often that has happened.
+	// Level 16.
 	Salvage    bool   `json:"salvage,omitempty"`
 	ParityFrom Seq    `json:"parity_from,omitempty"`
 	Salvages   uint32 `json:"salvages,omitempty"`

@@ -93,8 +93,8 @@ func (d *Disk) Tick(nowNs int64) {
 	d.pages.nowNs = d.clockNs
 }
 
-// lifeID differs after each opening of the disk. The kernel's boot id alone would miss a drive or an
-// enclosure that has lost power by itself.
+// lifeID differs after each opening of the disk. The kernel's boot id alone would miss a drive or
+// an enclosure that has lost power by itself.
 func (d *Disk) lifeID() raid.BootID {
 	id := d.cfg.BootID
 	binary.LittleEndian.PutUint64(id[8:], binary.LittleEndian.Uint64(id[8:])+d.jrn.incarnation)

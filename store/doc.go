@@ -145,8 +145,8 @@
 //	    other committed records (parking.go).
 //	S24 A page that was read in the background is used only if no page that was written meanwhile
 //	    has left the cache.
-//	S25 A drive may ignore flushes, and so break all of these rules. Open then finds what is missing,
-//	    or calls the volumes damaged (docs/dev/power-cuts.md).
+//	S25 A drive may ignore flushes, and so break all of these rules. Open then finds what is
+//	    missing, or calls the volumes damaged (docs/dev/power-cuts.md).
 //
 // # Long work
 //

@@ -64,15 +64,11 @@ type journal struct {
 	fullAt      uint64     // lsn of the head when the journal was last full of records that cannot be applied
 	super       *super     // says where chunks are, for what lies beside the journal; nil: nothing does
 	long        *longWriter
-	patient     bool // what cannot be read now is not given up
-	progress    Progress
+	recovery    journalRecovery
 	memory      Reserve
 
 	// Recovery from a checkpoint before the older of the two would miss what bypassed the journal.
 	olderCheckpoint uint64 // its seq, which each group records
-	lostCheckpoints bool   // a group that was read needs a later checkpoint than the disk has
-
-	mismatched map[*raid.Block]bool // the first blocks of long writes that do not match their hashes
 
 	// Group commit: what is logged while a group is being written becomes the next one.
 	building *group
@@ -81,6 +77,15 @@ type journal struct {
 	formed   uint64 // how many groups there were
 	sealing  bool   // write an empty group if need be: it proves that the last one was durable
 	vouched  uint64 // up to this lsn, something durable and later proves that the groups were durable
+}
+
+// journalRecovery says how Open reads the journal, and what it has found there.
+type journalRecovery struct {
+	patient  bool // what cannot be read now is not given up
+	progress Progress
+
+	lostCheckpoints bool                 // a group needs a later checkpoint than the disk has
+	mismatched      map[*raid.Block]bool // the first blocks of long writes that do not match their hashes
 }
 
 // log queues an entry for the next group.
@@ -358,7 +363,9 @@ func (j *journal) read(p position) (entries []entry, at, next position, ok bool,
 		if unread != nil || !whole || h.lsn != p.lsn || h.chain != p.chain || !j.mine(h) {
 			continue
 		}
-		j.lostCheckpoints = j.lostCheckpoints || (j.super != nil && uint64(h.checkpoint) > j.super.seq)
+		if j.super != nil && uint64(h.checkpoint) > j.super.seq {
+			j.recovery.lostCheckpoints = true
+		}
 		padded := int64(h.meta+pageBytes-1) / pageBytes * pageBytes
 		next = position{(off + padded + int64(h.blocks)*pageBytes) % j.size, p.lsn + 1, h.crc}
 		if entries, ok, err = j.parse(&h, off+padded); ok && err == nil && p.lsn >= j.current { // of older groups only some records are wanted: revive
@@ -447,7 +454,7 @@ func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
 		off := (j.tail.off + done) % j.size
 		part := b[:min(chunk, j.size-off, j.size-done)]
 		done += int64(len(part))
-		j.progress.journalRead(done, j.size)
+		j.recovery.progress.journalRead(done, j.size)
 		// Bypass the page cache: the journal holds up to 1 GiB, and is read only once.
 		each := device.ReadPast(j.dev, part, j.base+off) != nil
 		for at := 0; at < len(part); at += pageBytes {

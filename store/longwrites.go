@@ -393,7 +393,7 @@ func (j *journal) readBeside(entries []entry) (torn bool, err error) {
 			b := make([]byte, len(blocks)*raid.BlockBytes)
 			bad := []bool(nil)
 			if err := device.ReadFull(j.dev, b, j.super.blockOffset(l.chunk, at)); err != nil {
-				if j.patient {
+				if j.recovery.patient {
 					return false, err
 				}
 				b, bad = j.super.readBlocks(j.dev, l.chunk, at, len(blocks))

@@ -48,7 +48,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 	if err != nil {
 		return nil, fmt.Errorf("store: disk %d: replay: %w", d.super.Disk, err)
 	}
-	damaged = damaged || d.jrn.lostCheckpoints || img.lacksAppendix
+	damaged = damaged || d.jrn.recovery.lostCheckpoints || img.lacksAppendix
 	for _, v := range d.vols.all {
 		d.jrn.dropMismatched(v)
 		d.pages.noteLostLongWrites(v)
@@ -60,7 +60,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 			r.durable = true
 		}
 	}
-	d.jrn.mismatched = nil
+	d.jrn.recovery.mismatched = nil
 	d.jrn.incarnation++
 	d.applier.wrote = cfg.Progress.writing(d.applier.applicable() / raid.BlockBytes)
 	for {
@@ -172,7 +172,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.pages.init(cfg.CacheBytes)
 		d.jrn = journal{building: &group{}, dev: dev, vols: &d.vols, base: s.journalOffset(), size: int64(s.journalBytes), uuid: s.UUID,
 			incarnation: s.incarnation, current: img.lsn + 1, tail: s.tail, head: s.tail}
-		d.jrn.super, d.jrn.long, d.jrn.patient = s, &d.long, cfg.Patient
+		d.jrn.super, d.jrn.long, d.jrn.recovery.patient = s, &d.long, cfg.Patient
 		d.long = longWriter{super: s, minBlocks: cfg.LongBlocks}
 		d.saved = checkpoints{dev: dev, super: s, pages: &d.pages, jrn: &d.jrn, vols: &d.vols, space: &d.space, long: &d.long}
 		d.space = space{super: s, vols: &d.vols, long: &d.long}
@@ -182,7 +182,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.vols.hardDisk = cfg.HardDisk
 		d.vols.pacing.allowed = cfg.Pacing
 		d.vols.budget.limitNs = cmp.Or(cfg.ReplayNs, defaultReplayNs)
-		d.jrn.progress = cfg.Progress
+		d.jrn.recovery.progress = cfg.Progress
 		d.jrn.memory = cfg.Reserve
 		d.streamless = d.vols.keepHeld(readHeld(dev, s))
 		d.adoptAppendix(appendix)
@@ -231,7 +231,7 @@ func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 		}
 		p = next
 		last = entries
-		d.jrn.progress.journalRead((p.off-d.jrn.tail.off+d.jrn.size)%d.jrn.size, d.jrn.size)
+		d.jrn.recovery.progress.journalRead((p.off-d.jrn.tail.off+d.jrn.size)%d.jrn.size, d.jrn.size)
 	}
 	d.jrn.head = p
 	if d.cfg.justFormatted {

@@ -135,7 +135,7 @@ func (d *Disk) doWipe(out []raid.DiskReply, v *volume, r *raid.ReqWipe) []raid.D
 			return d.refuse(out, r, "%v", err)
 		}
 	}
-	v.acked, v.told = 1<<62, 1<<62 // acknowledges nothing that is being wiped
+	v.reported.end, v.reported.commit = 1<<62, 1<<62 // acknowledges nothing that is being wiped
 	job := &freshJob{vol: v.id, wipe: true}
 	job.finish = func(d *Disk) {
 		v.redoWipe()

@@ -180,7 +180,7 @@ func (d *Disk) doFence(out []raid.DiskReply, v *volume, r *raid.ReqFence) []raid
 		v.redoFence(&e)
 		d.space.cancel(v.id, true)
 		d.closing.reopen(v)
-		v.stream, v.acked, v.told = 0, 0, 0
+		v.stream, v.reported.end, v.reported.commit = 0, 0, 0
 		d.jrn.log(e)
 	}
 	without := v.without(r.Shards)
@@ -233,7 +233,8 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 				damaged = true
 			}
 		}
-		e := entry{kind: entryStart, vol: v.id, epoch: r.Epoch, seq: r.End, damaged: damaged, forced: r.Forced, boot: d.lifeID(), hist: r.Hist}
+		e := entry{kind: entryStart, vol: v.id, epoch: r.Epoch, seq: r.End, damaged: damaged, forced: r.Forced,
+			boot: d.lifeID(), hist: r.Hist}
 		v.redoStart(&e)
 		d.jrn.log(e)
 		d.jrn.grant(v, true)
@@ -251,7 +252,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 	}
 	d.jrn.logInSyncList(v, r.InSyncList)
 	d.space.cancel(v.id, true)
-	v.stream, v.owner, v.acked, v.told = r.Stream, r.From, 0, 0
+	v.stream, v.owner, v.reported.end, v.reported.commit = r.Stream, r.From, 0, 0
 	v.activate()
 	v.inheritBacklog()
 	quota := d.jrn.ownersQuota(v, v.quota.extra)
@@ -265,7 +266,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 		for _, run := range d.pages.badRuns(v) {
 			rep.AddBadRun(run)
 		}
-		v.acked, v.told = rep.EndSeq, rep.Commit
+		v.reported.end, v.reported.commit = rep.EndSeq, rep.Commit
 		return []raid.DiskReply{rep}
 	})
 	return out

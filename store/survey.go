@@ -73,7 +73,8 @@ func (d *Disk) scanJournal(img *imageState) (newest uint64, whole bool) {
 		}
 	})
 	later, _ := d.jrn.laterThan(end.lsn)
-	return end.lsn - 1, err == nil && !later && !d.jrn.lostCheckpoints && end.lsn > img.lsn && len(img.alive) == 0
+	damaged := err != nil || later || d.jrn.recovery.lostCheckpoints
+	return end.lsn - 1, !damaged && end.lsn > img.lsn && len(img.alive) == 0
 }
 
 // scanEntry updates the volumes' state from one entry of the journal, and ignores its blocks.

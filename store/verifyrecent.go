@@ -179,21 +179,21 @@ func (v *volume) resyncing(d raid.DiskID) bool {
 }
 
 func (j *journal) noteMismatch(run []raid.Block) {
-	if j.mismatched == nil {
-		j.mismatched = map[*raid.Block]bool{}
+	if j.recovery.mismatched == nil {
+		j.recovery.mismatched = map[*raid.Block]bool{}
 	}
-	j.mismatched[&run[0]] = true
+	j.recovery.mismatched[&run[0]] = true
 }
 
 // dropMismatched marks a long write as lost if its hash does not match, and nothing explains that.
 // The drive has then kept older blocks with the same checksums.
 func (j *journal) dropMismatched(v *volume) {
-	if len(j.mismatched) == 0 || v.resyncing(j.super.Disk) {
+	if len(j.recovery.mismatched) == 0 || v.resyncing(j.super.Disk) {
 		return
 	}
 	for _, r := range v.log {
 		for _, run := range r.long {
-			explained := !j.mismatched[&r.Blocks[run.from]]
+			explained := !j.recovery.mismatched[&r.Blocks[run.from]]
 			for i := run.from; i < run.from+run.n && !explained; i++ {
 				explained = v.mayDiffer(image{r, int(i)})
 			}

@@ -51,8 +51,8 @@ type volume struct {
 
 	stream raid.Stream // σ
 	owner  raid.NodeID // sender of Start: gets unsolicited acknowledgements
-	acked  raid.Seq    // acknowledged to the owner
-	told   raid.Seq    // durable commit point reported to the owner
+	// reported has the last acknowledgement to the owner, with its durable commit point.
+	reported struct{ end, commit raid.Seq }
 
 	set *volumes // that contains the volume; nil: it has been deleted
 }
@@ -248,7 +248,7 @@ func (v *volume) redoWipe() {
 	v.log, v.long.targets = nil, nil
 	v.commit, v.logged, v.durable, v.applied, v.base, v.based = 0, 0, 0, 0, 0, 0
 	v.damaged, v.wiping = false, false
-	v.acked, v.told = 0, 0
+	v.reported.end, v.reported.commit = 0, 0
 	v.quota.backlog.credited = 0
 	v.held = held{wiped: true, given: map[regionID]*given{}}
 }

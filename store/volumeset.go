@@ -121,7 +121,7 @@ func (vs *volumes) unapplied() []kept {
 // owesAck reports whether more is durable than the volume's owner was told, or its quota is new.
 func (v *volume) owesAck() bool {
 	return v.stream != 0 && v.fence == v.start &&
-		(v.durableEnd() > v.acked || v.creditPoint() > v.told || v.quota.unsent)
+		(v.durableEnd() > v.reported.end || v.creditPoint() > v.reported.commit || v.quota.unsent)
 }
 
 // acks returns a cumulative acknowledgement for every volume that owes one.
@@ -131,10 +131,10 @@ func (vs *volumes) acks(from raid.DiskID, out []raid.DiskReply) []raid.DiskReply
 			continue
 		}
 		seq := v.durableEnd()
-		v.acked, v.told, v.quota.unsent = max(v.acked, seq), v.creditPoint(), false
+		v.reported.end, v.reported.commit, v.quota.unsent = max(v.reported.end, seq), v.creditPoint(), false
 		out = append(out, raid.DiskReply{Kind: raid.RepAck, Vol: v.id, Disk: from, Epoch: v.start, Stream: v.stream,
-			To: v.owner, Seq: seq, EndSeq: seq, Commit: v.told, ID: v.quota.told.no, Quota: v.quota.told.bytes,
-			First: vs.ackTraits(v)})
+			To: v.owner, Seq: seq, EndSeq: seq, Commit: v.reported.commit, ID: v.quota.told.no,
+			Quota: v.quota.told.bytes, First: vs.ackTraits(v)})
 	}
 	vs.prune()
 	return out

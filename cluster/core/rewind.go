@@ -67,8 +67,8 @@ func (x *rewindSurvey) reply(v *membership.Volume) wire.AdminReply {
 	return wire.AdminReply{Volume: v.ID(), Rewind: plan}
 }
 
-// needsSalvage reports whether a salvage would keep more than a rewind to some disks. A rewind wipes
-// the other disks, so it loses the whole row of each bad block.
+// needsSalvage reports whether a salvage would keep more than a rewind to some disks. A rewind
+// wipes the other disks, so it loses the whole row of each bad block.
 func (x *rewindSurvey) needsSalvage(v *membership.Volume, rewind raid.DiskSet) bool {
 	sound := slices.DeleteFunc(slices.Clone(rewind), func(d raid.DiskID) bool { return x.reports[d].BadBlocks })
 	return len(rewind) == 0 || v.Data.Active || !v.Data.EveryExtentKeeps(sound)

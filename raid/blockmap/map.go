@@ -49,7 +49,6 @@ type Map struct {
 	alloc   allocator
 	placer  placer
 	change  change
-	mender  mender
 	nonzero nonzeroHints
 	readers map[uint32]int // reads in flight, by snapshot
 
@@ -268,7 +267,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	m.loader.forget()
-	m.mender = mender{}
+	m.Snapshots.mender = mender{}
 	clear(m.nonzero[:])
 	m.Snapshots.Sweep.forget()
 	m.space.forgetCounts()

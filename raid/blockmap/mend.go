@@ -6,8 +6,9 @@ import (
 	"clade/raid"
 )
 
-// After a salvage (docs/dev/power-cuts.md), the blocks of the map may be from different moments. The
-// map is then mended before its first request, so that the damage does not spread to later writes:
+// After a salvage (docs/dev/power-cuts.md), the blocks of the map may be from different moments.
+// The map is then mended before its first request, so that the damage does not spread to later
+// writes:
 //
 //   - Every block that a tree names is marked as allocated (MEND_BITMAP). Blocks may leak.
 //   - Snapshots that are newer than the head are dropped, and the head's generation rises above
@@ -45,13 +46,14 @@ func (m *Map) SetSalvages(n uint32) { m.cfg.Salvages = n }
 // needsMend reports whether the head is from before the last salvage.
 func (m *Map) needsMend() bool { return m.known && m.head.mended != m.cfg.Salvages && !m.readOnly() }
 
-// mend does one turn's work. An owner that ends before the last commit leaves all of it to the next.
+// mend does one turn's work. An owner that ends before the last commit leaves all of it to the
+// next.
 func (m *Map) mend() {
 	wanted := m.known || len(m.waiting)+len(m.Snapshots.jobs) > 0
 	if m.cfg.Salvages == 0 || !wanted || !m.admits || !m.loadHead() || !m.needsMend() {
 		return
 	}
-	w := &m.mender
+	w := &m.Snapshots.mender
 	m.loader.lack = 0
 	if !w.started && !m.Snapshots.loadTable() && !m.loader.unreadable() {
 		return
@@ -67,7 +69,7 @@ func (m *Map) mend() {
 		}
 	}
 	if len(w.pending) == 0 {
-		m.head.mended, m.mender = m.cfg.Salvages, mender{}
+		m.head.mended, m.Snapshots.mender = m.cfg.Salvages, mender{}
 	} else if len(m.change.blocks) == 0 {
 		return
 	}
@@ -94,18 +96,18 @@ func (m *Map) mendTable() {
 }
 
 func (m *Map) startMend() {
-	m.mender = mender{started: true, visited: map[uint64]bool{}, pending: []mendItem{{e: m.head.clone.base}}}
+	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, pending: []mendItem{{e: m.head.clone.base}}}
 	for _, s := range m.Snapshots.table {
 		if s.Gen != 0 && s.Gen != m.head.deleting { // that tree names blocks that were freed
-			m.mender.pending = append(m.mender.pending, mendItem{e: s.root})
+			m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: s.root})
 		}
 	}
-	m.mender.pending = append(m.mender.pending, mendItem{e: m.head.root, live: true})
+	m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: m.head.root, live: true})
 }
 
 // mendNext visits one entry. It returns false if a block has to be read first.
 func (m *Map) mendNext() bool {
-	w := &m.mender
+	w := &m.Snapshots.mender
 	item := w.pending[len(w.pending)-1]
 	place, named := m.named(item.depth, item.l, item.e)
 	var children []mendItem

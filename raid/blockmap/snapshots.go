@@ -64,6 +64,8 @@ type Keeper struct {
 
 	advanced bool // see Advanced
 	fences   int  // results that wait for earlier writes to end
+
+	mender mender // repairs the table and all trees after a salvage
 }
 
 // job is an operator's request, or a step of background work. run returns false if it has to read

@@ -10,8 +10,9 @@ import (
 )
 
 // If more than m disks have lost different writes, no k of them may match. At an operator's request
-// the volume is then salvaged: every disk keeps its data blocks, and the owner recomputes the parity
-// of the regions that may differ. The volume is served when that is done (docs/dev/power-cuts.md).
+// the volume is then salvaged: every disk keeps its data blocks, and the owner recomputes the
+// parity of the regions that may differ. The volume is served when that is done
+// (docs/dev/power-cuts.md).
 
 const (
 	// salvageGap separates the seqs after a salvage from those of lost batches. A disk may have

@@ -147,7 +147,8 @@ func TestAPowerCutBlamesNoHonestDisk(t *testing.T) {
 
 // Each disk of a mirror, or of a layout with two parities, may be among those that lose a write.
 func TestAnyMDisksMayLoseAWrite(t *testing.T) {
-	for _, l := range []Layout{{K: 1, M: 1, UnitBytes: 4096}, {K: 1, M: 2, UnitBytes: 4096}, {K: 3, M: 2, UnitBytes: 4096}} {
+	for _, l := range []Layout{{K: 1, M: 1}, {K: 1, M: 2}, {K: 3, M: 2}} {
+		l.UnitBytes = 4096
 		for first := range l.Width() {
 			tr := newTrace(t, l)
 			w := tr.serve()

@@ -120,7 +120,8 @@ func noDiskIsWipedBesideBadBlocks(t testing.TB) {
 	tr.awaitSalvage().mustRead(1, 11)
 }
 
-// A disk that lost power just before the others is kept. One that left long ago has outdated blocks.
+// A disk that lost power just before the others is kept. One that left long ago has outdated
+// blocks.
 func aSalvageSkipsALongStaleDisk(t testing.TB) {
 	for writes, want := range []DiskSet{1: {diskA, diskB, diskC}, 20: {diskA, diskC}} {
 		if want == nil {

@@ -28,13 +28,18 @@ type Disk struct {
 	trusting              bool
 	held                  map[regionAt]raid.Seq // filled by a resync that has not ended
 	wiped                 bool
-	first                 raid.Seq              // as of which the first Fill of this stream was
-	came                  []*raid.Record        // on this stream; a Fill that does not bring a whole region is one, too
-	kept                  map[blockKey]raid.Seq // what came on former ones, as of when it counts; nil: no resync
-	shards                []raid.ShardRef       // as the last Start named them
+	resync                resyncProgress
+	shards                []raid.ShardRef // as the last Start named them
 	inSyncList            *raid.InSyncList
 	peerAcks              []raid.PeerAck
 	lostInPlace           []blockKey // see LoseInPlace
+}
+
+// resyncProgress is what a disk has received since its resync began.
+type resyncProgress struct {
+	first raid.Seq              // as of which the first Fill of this stream was
+	came  []*raid.Record        // on this stream; a Fill that does not bring a whole region is one, too
+	kept  map[blockKey]raid.Seq // what came on previous streams, and as of when; nil: no resync
 }
 
 type regionAt struct{ ext, region uint32 }
@@ -123,7 +128,7 @@ func (m *Disk) Handle(q raid.DiskRequest) *raid.DiskReply {
 		m.shards = r.Shards
 		m.boots, m.bootStart, m.trusting = was.boots, was.bootStart, was.trusting
 		m.inSyncList, m.wiped = was.inSyncList, true
-		m.kept = map[blockKey]raid.Seq{}
+		m.resync.kept = map[blockKey]raid.Seq{}
 		rep.Kind = raid.RepWiped
 	case *raid.ReqRead:
 		return m.read(r, rep)
@@ -155,7 +160,8 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 	m.damaged = m.damaged || m.inSyncList.Forgotten(m.id, r.Since) || r.Watermark.Above(m.endseq(), m.inSyncList)
 	switch {
 	case r.Epoch > m.start:
-		m.damaged = (m.damaged || m.fence < r.Since || r.Acked > 0 || (m.commit > 0 || m.kept != nil) && raid.Void(r.Hist, m.start)) && !r.Forced
+		holdsVoid := (m.commit > 0 || m.resync.kept != nil) && raid.Void(r.Hist, m.start)
+		m.damaged = (m.damaged || m.fence < r.Since || r.Acked > 0 || holdsVoid) && !r.Forced
 		m.log = slices.DeleteFunc(m.log, func(rec *raid.Record) bool {
 			end, closed := EpochEnd(r.Hist, rec.Epoch)
 			if rec.Epoch >= m.start && !closed {
@@ -172,19 +178,19 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 	default:
 		return nil
 	}
-	for _, rec := range m.came {
+	for _, rec := range m.resync.came {
 		for _, b := range rec.Blocks {
 			if rec.Seq <= upto && !b.Lost() {
-				m.kept[keyOf(b)] = upto
+				m.resync.kept[keyOf(b)] = upto
 			}
 		}
 	}
 	for k, s := range m.held {
-		if m.first > 0 && s >= m.first {
+		if m.resync.first > 0 && s >= m.resync.first {
 			m.held[k] = max(s, upto)
 		}
 	}
-	m.stream, m.shards, m.came, m.first = r.Stream, r.Shards, nil, 0
+	m.stream, m.shards, m.resync.came, m.resync.first = r.Stream, r.Shards, nil, 0
 	m.LearnInSyncList(r.InSyncList)
 	rep.Kind, rep.EndSeq, rep.Damaged, rep.Commit, rep.Quota = raid.RepStarted, m.endseq(), m.damaged, m.commit, 1<<20
 	for _, run := range m.badRuns() {
@@ -199,8 +205,8 @@ func (m *Disk) prepare(r *raid.ReqPrepare, rep *raid.DiskReply) *raid.DiskReply 
 	switch {
 	case rec.Prev == m.endseq():
 		m.log = append(m.log, rec)
-		if m.kept != nil {
-			m.came = append(m.came, rec)
+		if m.resync.kept != nil {
+			m.resync.came = append(m.resync.came, rec)
 		}
 		slices.SortFunc(m.log, func(a, b *raid.Record) int { return int(a.Seq) - int(b.Seq) })
 	case known || rec.Seq <= max(m.applied, m.base):
@@ -267,7 +273,7 @@ func (m *Disk) fill(r *raid.ReqFill, rep *raid.DiskReply) *raid.DiskReply {
 	var here []raid.Block
 	for _, b := range r.Blocks {
 		k := keyOf(b)
-		keeps := b.Lost() && r.Touch > 0 && m.kept[k] >= r.Touch
+		keeps := b.Lost() && r.Touch > 0 && m.resync.kept[k] >= r.Touch
 		if keeps || !b.Lost() {
 			here = append(here, b)
 		}
@@ -288,20 +294,20 @@ func (m *Disk) fill(r *raid.ReqFill, rep *raid.DiskReply) *raid.DiskReply {
 		m.rseq[reg] = max(m.rseq[reg], r.R)
 	}
 	if whole := len(r.Blocks) == raid.BlocksPerRegion && !slices.ContainsFunc(r.Blocks, func(b raid.Block) bool { return b.Lost() }); r.Resync && !whole {
-		if m.kept != nil {
-			m.came = append(m.came, &raid.Record{Blocks: here})
+		if m.resync.kept != nil {
+			m.resync.came = append(m.resync.came, &raid.Record{Blocks: here})
 		}
 	} else if r.Resync {
 		if m.held == nil {
 			m.held = map[regionAt]raid.Seq{}
 		}
-		if m.first == 0 {
-			m.first = r.S
+		if m.resync.first == 0 {
+			m.resync.first = r.S
 		}
 		m.held[reg] = r.S
 	}
 	if r.Last {
-		m.held, m.wiped, m.came, m.kept = nil, false, nil, nil
+		m.held, m.wiped, m.resync.came, m.resync.kept = nil, false, nil, nil
 		m.base = max(m.base, r.S)
 		m.commit = max(m.commit, r.S)
 	}
@@ -321,15 +327,15 @@ func (m *Disk) noRegions(extent uint32, gen uint64, rep *raid.DiskReply) {
 
 func (m *Disk) heldRegions(r *raid.ReqHeld, rep *raid.DiskReply) {
 	m.noRegions(r.Extent, r.Gen, rep)
-	if m.kept == nil {
-		m.kept = map[blockKey]raid.Seq{}
+	if m.resync.kept == nil {
+		m.resync.kept = map[blockKey]raid.Seq{}
 	}
 	for k, s := range m.held {
 		if k.ext == r.Extent && m.wiped == (r.Stale == 0) {
 			rep.Regions[k.region] = s
 		}
 	}
-	for k := range m.kept {
+	for k := range m.resync.kept {
 		if m.wiped && r.Stale == 0 && k.ext == r.Extent {
 			rep.Regions[k.region().region] = max(rep.Regions[k.region().region], 1)
 		}
@@ -492,7 +498,7 @@ func (m *Disk) Trust() { m.trusting = true }
 // point with them.
 func (m *Disk) LoseTail(n raid.Seq) {
 	m.boots++
-	m.stream, m.held, m.wiped, m.came, m.kept = 0, nil, false, nil, nil
+	m.stream, m.held, m.wiped, m.resync.came, m.resync.kept = 0, nil, false, nil, nil
 	m.commit = min(m.commit, n-1)
 	m.log = slices.DeleteFunc(m.log, func(r *raid.Record) bool { return r.Seq >= n })
 }
@@ -519,7 +525,8 @@ func (m *Disk) badRuns() (out []raid.BadRun) {
 func (m *Disk) Copy() *Disk {
 	c := *m
 	c.log = slices.Clone(m.log)
-	c.dead, c.place, c.rseq, c.bad, c.kept = maps.Clone(m.dead), maps.Clone(m.place), maps.Clone(m.rseq), maps.Clone(m.bad), maps.Clone(m.kept)
+	c.dead, c.place, c.rseq, c.bad = maps.Clone(m.dead), maps.Clone(m.place), maps.Clone(m.rseq), maps.Clone(m.bad)
+	c.resync.kept = maps.Clone(m.resync.kept)
 	c.noPage = maps.Clone(m.noPage)
 	return &c
 }

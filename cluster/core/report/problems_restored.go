@@ -149,7 +149,8 @@ func (s *Status) wentBackProblemFor(v *VolumeStatus, withOthers bool) *Problem {
 		return "clade upgrade finish, then " + command
 	}
 	do := undoRestore
-	fallback := "the newer data is lost permanently, as after a power cut, to continue with the older data: " + force("--old-data")
+	fallback := "the newer data is lost permanently, as after a power cut, to continue with the older data: " +
+		force("--old-data")
 	switch {
 	case v.Forcing != nil && v.Forcing.Rewinding:
 		do, fallback = "nothing, if its disks are available: the volume is being rewound", ""

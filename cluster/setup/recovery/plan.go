@@ -193,7 +193,8 @@ func (p *Plan) noteNVMeHosts() {
 }
 
 // inheritLosses reports a parent's loss for each clone that depends on it, which would otherwise
-// look whole. An operator has to name the clone too, unless the parent loses only its newest writes.
+// look whole. An operator has to name the clone too, unless the parent loses only its newest
+// writes.
 func (p *Plan) inheritLosses() {
 	for i := range p.Volumes {
 		damaged := &p.Volumes[i]

@@ -175,23 +175,7 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 			return env.out.print(cmd, v, func(w io.Writer) { fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns)) })
 		}),
 	}
-	forceOne, oneVolume := cmd.RunE, cmd.Args
-	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		switch {
-		case !flags.all:
-			return oneVolume(cmd, args)
-		case len(args) > 0:
-			return cli.WrongUsage(cmd, "give either VOLUME or --all")
-		}
-		return flags.check(cmd)
-	}
-	cmd.RunE = func(cmd *cobra.Command, args []string) error {
-		if flags.all {
-			return forceAll(cmd, env, flags)
-		}
-		return forceOne(cmd, args)
-	}
-	cmd.Flags().BoolVar(&flags.all, "all", false, "with --old-data: every volume whose disks have lost writes")
+	addForceAll(cmd, env, &flags)
 	cli.DryRunFlag(cmd, &flags.dryRun, "show what would be lost, and change nothing")
 	cmd.Flags().StringVar(&flags.name, "confirm", "", "name of the volume, instead of typing it when asked")
 	cmd.Flags().BoolVar(&flags.oldData, "old-data", false,

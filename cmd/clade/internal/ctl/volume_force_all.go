@@ -23,8 +23,8 @@ type sideDecision struct {
 	command *membership.KeepSide
 }
 
-// forceAll continues with the older data of every volume that is stopped because its disks have lost
-// writes. A volume that cannot be forced does not hold up the others.
+// forceAll continues with the older data of every volume that is stopped because its disks have
+// lost writes. A volume that cannot be forced does not hold up the others.
 func forceAll(cmd *cobra.Command, env *commandEnv, flags forceFlags) error {
 	s, err := env.node.Status(cmd.Context())
 	if err != nil {
@@ -98,7 +98,8 @@ func (f forceFlags) confirmAll(cmd *cobra.Command, preview func(io.Writer)) (err
 		word, err = AskName(cmd, "To discard those writes permanently, type "+confirmAll+": ", confirmAll)
 	}
 	if err == nil && word != confirmAll {
-		return refusal.Fail(refusal.Refused, "", "--all is confirmed with %s, not %s; nothing was done", confirmAll, word)
+		return refusal.Fail(refusal.Refused, "", "--all is confirmed with %s, not %s; nothing was done",
+			confirmAll, word)
 	}
 	return err
 }
@@ -139,4 +140,25 @@ func joinFailures(cmd *cobra.Command, failures []error) error {
 		warn(cmd, err.Error())
 	}
 	return failures[len(failures)-1]
+}
+
+// addForceAll lets the command take --all instead of a volume.
+func addForceAll(cmd *cobra.Command, env *commandEnv, flags *forceFlags) {
+	forceOne, oneVolume := cmd.RunE, cmd.Args
+	cmd.Args = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case !flags.all:
+			return oneVolume(cmd, args)
+		case len(args) > 0:
+			return cli.WrongUsage(cmd, "give either VOLUME or --all")
+		}
+		return flags.check(cmd)
+	}
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		if flags.all {
+			return forceAll(cmd, env, *flags)
+		}
+		return forceOne(cmd, args)
+	}
+	cmd.Flags().BoolVar(&flags.all, "all", false, "with --old-data: every volume whose disks have lost writes")
 }

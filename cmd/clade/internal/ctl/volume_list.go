@@ -214,8 +214,8 @@ func snapshotsCell(v *report.VolumeStatus) string {
 	return fmt.Sprint(v.Space.Snapshots)
 }
 
-// currentDisks returns the in-sync disks without those that have lost their data. The metadata lists
-// such disks as long as the volume cannot do without them.
+// currentDisks returns the in-sync disks without those that have lost their data. The metadata
+// lists such disks as long as the volume cannot do without them.
 func currentDisks(v *report.VolumeStatus) raid.DiskSet {
 	return v.InSync.Minus(v.Behind).Minus(v.GivenUp)
 }
