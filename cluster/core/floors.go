@@ -8,16 +8,22 @@ import (
 	"clade/raid"
 )
 
-// floorsEveryNs is how often a node notes the floors of its volumes. It proposes them one period
-// later, so that disks that lose their write cache in a power failure, and images that were taken a
-// moment before that of the Raft log, do not stop a volume. So the period must exceed the 5 s that
-// a cache may lose. Two periods and a step of the in-sync list must stay below the 15 s after which
-// the manual promises that an image is detected.
-const floorsEveryNs = 6 * second
+// The manual promises that an image is detected if it lacks 15 s of writes. These two delays, a
+// step of the in-sync list (0.5 s) and the write of the commit index (0.5 s) must stay below that.
+const (
+	// floorsEveryNs is how often a node notes the floors of its volumes. All nodes do so at the
+	// same time of day, so that their entries share one write of the commit index.
+	floorsEveryNs = 7500 * ms
+	// floorAgeNs is how much later the node proposes them. It exceeds the 5 s that a write cache
+	// may lose in a power failure, so that such a disk does not stop a volume. Neither does an
+	// image that was taken a moment before that of the Raft log.
+	floorAgeNs = 5500 * ms
+)
 
 // floorKeeper records in Raft what reveals disks that go back in time: floors and forks.
 type floorKeeper struct {
 	notedNs int64
+	nextNs  int64 // when to note again
 	noted   []membership.VolumeFloor
 	due     []membership.VolumeFloor
 	forks   map[raid.VolumeID]raid.Fork // found here, and perhaps not recorded yet
@@ -30,11 +36,14 @@ func (k *floorKeeper) step(out *outlet, vols volumes, wallMs int64) {
 		return
 	}
 	k.proposeForks(out)
-	if out.now-k.notedNs >= floorsEveryNs && len(k.due) == 0 {
+	if out.now-k.notedNs >= floorAgeNs && len(k.due) == 0 {
 		recorded := func(f membership.VolumeFloor) bool { return !f.After(s.Floor(f.Vol)) }
-		k.due = slices.DeleteFunc(k.noted, recorded)
+		k.due, k.noted = slices.DeleteFunc(k.noted, recorded), nil
+	}
+	if out.now >= k.nextNs && len(k.noted) == 0 {
 		k.noted = vols.raisedFloors(s, wallMs)
 		k.notedNs = out.now
+		k.nextNs = out.now + floorsEveryNs - max(wallMs, 0)%(floorsEveryNs/ms)*ms
 	}
 	if count := min(len(k.due), membership.FloorsPerCommand); count > 0 {
 		_, _ = out.proposeUnordered(&membership.RaiseFloors{Floors: k.due[:count]})

@@ -89,7 +89,7 @@ func TestARestoredDiskWaitsForItsMirror(t *testing.T) {
 			m.must(3, &membership.Handoff{Vol: m.vol, Epoch: m.data().Epoch, Rest: true})
 			m.until("the volume is off", func() bool { return m.data().Released == m.data().Epoch })
 		} else {
-			m.pass(13 * second)
+			m.pass(14 * second)
 		}
 		m.restore()
 		if siteOff {
@@ -103,7 +103,7 @@ func TestARestoredDiskWaitsForItsMirror(t *testing.T) {
 
 func TestAnAcceptedImageOverwritesTheDiskThatReturns(t *testing.T) {
 	m := newImagedMirror(t, true)
-	m.pass(13 * second)
+	m.pass(14 * second)
 	m.restore()
 	m.expectStopped("went back", "--old-data")
 	m.keep(false)
@@ -175,23 +175,37 @@ func TestFloorsCostOneEntryPerPeriodAndNoneWhenIdle(t *testing.T) {
 
 func TestAFloorCostsEachNodeOneWrite(t *testing.T) {
 	l := runningLab(t, 3)
-	l.create(1, 2, 1)
+	for _, b := range l.boxes { // restarts must not put the nodes' periods out of step
+		l.stopNodes(b.id)
+		l.boot(b.id)
+	}
+	l.setWall(1e12)
+	for _, b := range l.boxes {
+		l.moveTo(l.create(membership.Slot(b.id), 2, 1), membership.Slot(b.id), b.id)
+	}
 	host := l.station(1)
-	host.writeUntilFloor(1, 1)
-	before := l.box(1).node.State().Applied
+	writeFor := func(periods int64) {
+		for untilNs := l.now + periods*floorsEveryNs; l.now < untilNs; l.pass(500 * ms) {
+			for _, b := range l.boxes {
+				host.put(membership.Slot(b.id), 0, 1)
+			}
+		}
+	}
 	leader, _ := l.box(1).node.group.Leader()
 	l.box(leader%3 + 1).logDelayNs = 20 * ms // it learns of each commit before it has stored the entry
+	writeFor(4)                              // the nodes fall into step
+	host.writeUntilFloor(1, 1)
+	l.pass(second)
+	before := l.box(1).node.State().Applied
 	for _, b := range l.boxes {
 		b.logWrites = 0
 	}
-	for range 3 {
-		host.writeUntilFloor(1, 2)
-	}
+	const periods = 2
+	writeFor(periods)
 	for _, b := range l.boxes {
-		hard, _, _ := b.log.InitialState()
-		applied := b.node.State().Applied
-		if applied != before+3 || b.logWrites != 3 || hard.GetCommit() != applied-1 {
-			t.Errorf("node %d: %d writes for entries %d to %d; stored: %v", b.id, b.logWrites, before+1, applied, hard)
+		entries := int(b.node.State().Applied - before)
+		if entries != 3*periods || b.logWrites > entries+periods { // one commit index for all three
+			t.Errorf("node %d: %d writes for %d entries", b.id, b.logWrites, entries)
 		}
 	}
 }
@@ -254,7 +268,7 @@ func TestFloorsOfTheLargestClusters(t *testing.T) {
 
 // A disk may lose its write cache in a power failure, so floors must lag behind the writes. Nodes
 // of an older release could not decode them.
-func TestAFloorIsProposedAfterAPeriodAndOnlyAfterTheUpgrade(t *testing.T) {
+func TestAFloorIsProposedAfterADelayAndOnlyAfterTheUpgrade(t *testing.T) {
 	for level, want := range map[membership.Capability]uint64{
 		membership.CapCommitFloors - 1: 0,
 		membership.CapCommitFloors:     1,
@@ -266,11 +280,11 @@ func TestAFloorIsProposedAfterAPeriodAndOnlyAfterTheUpgrade(t *testing.T) {
 		l.station(1).put(1, 0, 1)
 		n := l.box(1).node
 		before := n.State().Applied
-		l.pass(floorsEveryNs - 100*ms)
+		l.pass(floorAgeNs - 100*ms)
 		early := n.State().Applied - before
 		l.pass(2 * floorsEveryNs)
 		if all := n.State().Applied - before; early > 0 || all != want {
-			t.Errorf("level %d: %d entries, of which %d in the first period", level, all, early)
+			t.Errorf("level %d: %d entries, of which %d too early", level, all, early)
 		}
 	}
 }

@@ -212,22 +212,26 @@ func TestAVolumeForksWhenItsNodeHasYielded(t *testing.T) {
 	m.host.expectSector(1, 0, 2)
 }
 
-// All disks of the volume went back, so yielding would discard the only evidence.
+// All disks of the volume went back, so yielding would discard the only evidence. The manual
+// promises that for a write that is 15 s old, wherever it falls in the period of floors.
 func TestFloorsThatProveALossAreNotDropped(t *testing.T) {
-	l := runningLab(t, 3)
-	l.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 4 << 20, Disks: raid.DiskSet{2, 3},
-		Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}})
-	host := l.station(1)
-	host.put(1, 0, 1)
-	restore2, restore3 := l.box(2).takeImage(), l.box(3).takeImage()
-	host.put(1, 0, 2)
-	l.pass(20 * second)
-	l.imageSystemDisks()()
-	restore2()
-	restore3()
-	l.boot(2, 3)
-	l.boot(1)
-	l.expectHalted()
+	for waitNs := int64(0); waitNs < floorsEveryNs; waitNs += second {
+		l := runningLab(t, 3)
+		l.must(1, &membership.Create{Slot: 1, Name: "v1", SizeBytes: 4 << 20, Disks: raid.DiskSet{2, 3},
+			Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}})
+		host := l.station(1)
+		host.put(1, 0, 1)
+		l.pass(waitNs)
+		restore2, restore3 := l.box(2).takeImage(), l.box(3).takeImage()
+		host.put(1, 0, 2)
+		l.pass(15 * second)
+		l.imageSystemDisks()()
+		restore2()
+		restore3()
+		l.boot(2, 3)
+		l.boot(1)
+		l.expectHalted()
+	}
 }
 
 // Each side has served the mirror alone, in an epoch with the same number.

@@ -10,9 +10,10 @@ import (
 // need it, to know the present cluster. But floors matter only to takeovers, which need a quorum.
 // They are all that a quiet cluster logs, so their commit index waits for the next write.
 
-// commitDelayNs bounds that wait, and is a little longer than the period of floors. A node that has
-// restarted reveals a restored majority only by the floors that it knows to be committed.
-const commitDelayNs = 7e9
+// commitDelayNs bounds that wait. It is enough for the floors that other nodes propose at the same
+// time. A node that has restarted reveals a restored majority only by the floors that it knows to
+// be committed.
+const commitDelayNs = 500e6
 
 // delayedCommit is a hard state that has yet to be written.
 type delayedCommit struct {

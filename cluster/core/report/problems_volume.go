@@ -31,6 +31,9 @@ func (w *View) volumeProblems(out *Status) {
 	out.wentBackProblems(wentBack)
 }
 
+// afterPowerCut is for disks that report damage, which may have lost their write caches.
+const afterPowerCut = `If the power has failed, see "After a power cut" in operate/recovery.md`
+
 func (s *Status) volumeProblem(v *VolumeStatus) {
 	key := volumeKey(v.ID)
 	if len(v.Behind) > 0 {
@@ -54,7 +57,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		force := s.forceHint(v)
 		if strings.HasSuffix(v.Suspended, raid.ReportsDamage) { // an image from before its first write looks blank
 			do = "bring back the volume's missing disks, if any. If the damaged disk was restored from an image, " +
-				"put the current one back, then restart " + v.OwnerName
+				"put the current one back, then restart " + v.OwnerName + ". " + afterPowerCut
 			force = "neither is possible, to continue with what is left: clade disk detach DISK, then " +
 				refusal.Command("volume", "force", v.Address)
 		}
@@ -143,7 +146,7 @@ func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
 	switch f := v.Forcing; {
 	case allUp && v.Suspended != "": // disks from before a migration report only that they are damaged
 		do = "see the other problems. The volume waits for this reason: " + v.Suspended
-		fallback = "disks were restored from images, " + undoRestore
+		fallback = "disks were restored from images, " + undoRestore + ". " + afterPowerCut
 	case allUp:
 		do = "all nodes are up, so a failover should end this in a moment; if not, see the other problems"
 	case s.Leader != 0 && f != nil && f.Needless && !f.Unsure:
