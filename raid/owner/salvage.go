@@ -43,7 +43,7 @@ func salvageChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet
 	c := &choice{forced: true, end: knownCommitted(v, reports), parityFrom: noSeq}
 	newest := newestList(reports)
 	for _, r := range reports {
-		if r.gone || r.blank() || !candidates.Has(r.disk) {
+		if r.gone || !candidates.Has(r.disk) || (r.blank() && !joinedJustBefore(v, r.disk, newest)) {
 			continue
 		}
 		if list := r.rep.InSyncList; list != nil && list.Places.Extents > 0 && list.Places.Moved != v.Moved {
@@ -79,6 +79,17 @@ func (r diskReport) blank() bool { return r.rep.Damaged && r.rep.Start == 0 }
 func (r diskReport) leftJustBefore(newest *raid.InSyncList) bool {
 	own := r.rep.InSyncList
 	return own != nil && own.In.Has(r.disk) && own.Epoch == newest.Epoch && own.Steps()+recentSteps >= newest.Steps()
+}
+
+// joinedJustBefore reports whether the volume grew onto a disk shortly before the newest list. Such
+// a disk may have lost its whole shard, which held only writes of the lost seconds.
+func joinedJustBefore(v *raid.Volume, d raid.DiskID, newest *raid.InSyncList) bool {
+	m := v.Member(d)
+	migrated := slices.ContainsFunc(v.ShardsOn(d), func(s raid.ShardRef) bool { return s.Gen <= v.Moved })
+	if newest == nil || !m.InSync || migrated || len(v.Dests) > 0 || v.Salvages > 0 {
+		return false // the disk came for older data
+	}
+	return m.Came > newest.Epoch || (m.Came == newest.Epoch && newest.Steps() <= recentSteps)
 }
 
 // disksWhere returns the disks whose reports pass a test.

@@ -11,7 +11,27 @@ import (
 func init() {
 	stories = append(stories, story{"SALVAGE_PARITY", aSalvageKeepsOlderBlocks},
 		story{"SALVAGE_DISCARD", aSalvageInventsNoBlock}, story{"SALVAGE_RESUME", aSalvageOutlivesItsOwner},
-		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk})
+		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk},
+		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks})
+}
+
+// A mirror on disks 1 and 2 has grown onto disks 3 and 4 in epoch 5, and those have lost all of it.
+func aSalvageKeepsOnlyNewBlankDisks(t testing.TB) {
+	salvageable := func(listEpoch Epoch, moved uint64) bool {
+		v := &Volume{Layout: mirrorLayout, Epoch: 7, LastActive: 6, Moved: moved,
+			Members: []Member{{Disk: 1, InSync: true}, {Disk: 2, InSync: true},
+				{Disk: 3, InSync: true, Came: 5}, {Disk: 4, InSync: true, Came: 5}},
+			Extents: []Extent{{Regions: 1, Shards: []Placement{{Disk: 1, Gen: 1}, {Disk: 2, Gen: 1}}},
+				{Regions: 1, Shards: []Placement{{Disk: 3, Gen: 2}, {Disk: 4, Gen: 2}}}}}
+		old := &Report{Start: listEpoch, Commit: 9, InSyncList: &InSyncList{Epoch: listEpoch, In: v.Disks()}}
+		return PlanSalvage(v, map[DiskID]*Report{1: old, 2: old, 3: {Damaged: true}, 4: {Damaged: true}}) != nil
+	}
+	if !salvageable(4, 0) || !salvageable(5, 0) {
+		t.Fatal("a growth in the lost seconds prevents the salvage")
+	}
+	if salvageable(6, 0) || salvageable(5, 2) {
+		t.Fatal("blank disks count although they held older data")
+	}
 }
 
 // salvageTrace is a 2+1 volume whose blocks 0 to 3 were written long ago.
