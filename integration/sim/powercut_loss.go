@@ -66,7 +66,9 @@ func (w *world) mayLoseWrites() {
 		complete = o.audit() && complete
 	}
 	c.rereadSnapshots()
-	holes := slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool { return v.Data.Holes })
+	holes := slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool {
+		return v.Data.Holes || (v.Data.Salvages > 0 && w.scrubOf(v.Data).Lost > 0) // also in a map's free space
+	})
 	if complete && !holes {
 		w.verifyDisks(false)
 	}
