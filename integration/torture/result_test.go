@@ -34,7 +34,8 @@ func TestRowsOfFaults(t *testing.T) {
 
 // TestTheLastFaultIsTold: one that was under way at a violation may be all that there is to it.
 func TestTheLastFaultIsTold(t *testing.T) {
-	r := &run{result: &Result{}, meter: newMeter(), under: []*Event{{Kind: DiskReads, Node: "n1", BeginMs: 5}, nil}}
+	r := &run{result: &Result{}, meter: newMeter(), nemesis: &nemesis{},
+		under: []*Event{{Kind: DiskReads, Node: "n1", BeginMs: 5}, nil}}
 	r.finish()
 	if len(r.result.Events) != 1 || r.result.Events[0].Kind != DiskReads || len(r.result.Faults) != 1 || r.result.Faults[0] != (Row{Kind: DiskReads, Times: 1}) {
 		t.Errorf("%+v, rows %+v", r.result.Events, r.result.Faults)
