@@ -126,6 +126,7 @@ func TestExitsOfServe(t *testing.T) {
 		reason string
 		code   int
 		says   string
+		check  string // what config check says beforehand
 		cause  func(*stoppedNode)
 		flag   string
 		test   string
@@ -134,18 +135,20 @@ func TestExitsOfServe(t *testing.T) {
 
 		{reason: "port: config.toml is missing", code: refusal.Usage, says: "does not exist",
 			cause: func(n *stoppedNode) { os.Remove(n.path(datadir.ConfigFile)) }},
-		{reason: "port: config.toml is not TOML", code: refusal.Usage, says: "line",
-			cause: func(n *stoppedNode) { n.edit("[admin]", "[admin") }},
+		{reason: "port: its line in config.toml is not TOML", code: refusal.Usage, says: "line",
+			cause: func(n *stoppedNode) { n.edit("listen = '"+n.addr, "listen = "+n.addr) }},
 		{reason: "port: its address is invalid", code: refusal.Usage, says: "not host:port",
 			cause: func(n *stoppedNode) { n.edit("listen = '"+n.addr, "listen = 'nowhere") }},
-		{reason: "port: it is in use", code: refusal.Refused, says: "is in use",
+		{reason: "port: it is in use", code: refusal.Refused, says: "is in use", check: "is in use",
 			cause: func(n *stoppedNode) { n.occupy(n.addr) }},
 		{reason: "port: its address is missing (systemd retries)", code: refusal.Failed, says: "no interface",
 			flag: "--listen=203.0.113.77:7770"},
 
 		{reason: "identity: it is missing (before a late mount)", code: refusal.Failed, says: "holds no node",
+			check: "holds no node",
 			cause: func(n *stoppedNode) { os.Remove(n.path(datadir.IdentityFile)) }},
 		{reason: "identity: it is damaged", code: refusal.Refused, says: datadir.IdentityFile,
+			check: datadir.IdentityFile,
 			cause: func(n *stoppedNode) { n.write(datadir.IdentityFile, "{") }},
 		{reason: "identity: the key is damaged", code: refusal.Refused, says: datadir.OwnKeyFile,
 			cause: func(n *stoppedNode) { n.write(datadir.OwnKeyFile, "x") }},
@@ -172,6 +175,7 @@ func TestExitsOfServe(t *testing.T) {
 			}},
 
 		{reason: "log: it is damaged", code: refusal.Refused, says: "the log of this node is damaged",
+			check: "the Raft log is damaged",
 			cause: func(n *stoppedNode) { n.write(datadir.RaftFile, strings.Repeat("x", 1<<16)) }},
 		{reason: "log: it is empty and cannot replace a damaged keys.json", code: refusal.Refused,
 			says: datadir.KeysFile, cause: func(n *stoppedNode) {
@@ -181,6 +185,8 @@ func TestExitsOfServe(t *testing.T) {
 				n.write(datadir.KeysFile, "[")
 			}},
 		{reason: "log: it cannot be written", test: "TestWhyANodeCannotStoreItsState"},
+		{reason: "log: it has yielded to the history of the other nodes (the guardian restarts the worker)",
+			test: "TestAMajorityThatHasDecidedNothingYields"},
 		{reason: "log: it needs a later release", test: "TestSnapshotIsTheState"},
 		{reason: "log: it is stored on a volume of its own cluster", test: "TestUnder"},
 	} {
@@ -197,6 +203,11 @@ func TestExitsOfServe(t *testing.T) {
 			n := newStoppedNode(t)
 			if x.cause != nil {
 				x.cause(n)
+			}
+			if x.check != "" {
+				if out, _ := n.run("config", "check"); !strings.Contains(out, x.check) {
+					t.Errorf("config check does not say %q: %s", x.check, out)
+				}
 			}
 			out, code := n.run(strings.Fields("serve --worker " + x.flag)...)
 			if code != x.code || !strings.Contains(out, x.says) {
@@ -243,6 +254,8 @@ func TestANodeRunsWithoutEverythingElse(t *testing.T) {
 	check(refusal.Usage, "does not match")
 	n.edit("[timing]", "[timing]\nfuture = 1")
 	check(refusal.Usage, "there is no key")
+	n.edit("[admin]", "[admin")
+	check(refusal.Usage, "line")
 
 	s = startServing(t, n.bin, "serve", "--dir", n.dir)
 	n.await(s, "degraded", "admin-https-closed", "admin-metrics-closed", "admin-page-closed", "admin-tcp-closed",
@@ -257,6 +270,7 @@ func TestANodeRunsWithoutEverythingElse(t *testing.T) {
 	}
 	n.writeCertificate("own.crt", "own.key", 13*24*time.Hour)
 	n.edit("\nfuture = 1", "")
+	n.edit("[admin", "[admin]")
 	os.Remove(n.path(datadir.DamagedDisksFile))
 	n.await(s, "healthy", "certificate")
 	n.writeCertificate("own.crt", "own.key", 15*24*time.Hour)

@@ -1,14 +1,11 @@
 package config
 
 import (
-	"bytes"
 	"cmp"
-	"errors"
 	"fmt"
 	"maps"
 	"path/filepath"
 	"reflect"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -74,7 +71,7 @@ func salvage(raw []byte) (c Config, ok bool) {
 		delete(table, name)
 		key := prefix + name
 		why := fmt.Sprintf("there is no key %.80q", key)
-		if slices.Contains(known, key) {
+		if slices.Contains(known, key) || isTable(key) {
 			why = "the value of " + key + " cannot be read"
 		}
 		ignored = append(ignored, Ignored{key, why})
@@ -104,44 +101,6 @@ func salvage(raw []byte) (c Config, ok bool) {
 	return c, true
 }
 
-var (
-	keyLine   = regexp.MustCompile(`^\s*([\w.-]+)\s*[=:]`)
-	tableLine = regexp.MustCompile(`^\s*\[\s*([\w-]+)\s*\]`)
-)
-
-// readableLines parses TOML without the lines of the form key = value that have a syntax error. It
-// returns nil after any other error, which may change the meaning of the lines below.
-func readableLines(text []byte) (tree map[string]any, ignored []Ignored) {
-	lines := slices.Collect(bytes.Lines(text))
-	for range unknownKeysShown {
-		tree = map[string]any{}
-		err := toml.Unmarshal(bytes.Join(lines, nil), &tree)
-		if err == nil {
-			return tree, ignored
-		}
-		decode, ok := errors.AsType[*toml.DecodeError](err)
-		if !ok {
-			break
-		}
-		row, _ := decode.Position()
-		row = min(row, len(lines))
-		match := keyLine.FindSubmatch(lines[row-1])
-		if match == nil {
-			break
-		}
-		prefix := ""
-		for _, above := range lines[:row] {
-			if table := tableLine.FindSubmatch(above); table != nil {
-				prefix = string(table[1]) + "."
-			}
-		}
-		key := prefix + string(match[1])
-		ignored = append(ignored, Ignored{key, fmt.Sprintf("line %d (%.80s) cannot be read", row, key)})
-		lines[row-1] = []byte("\n")
-	}
-	return nil, nil
-}
-
 func isClusterAddress(key string) bool {
 	return strings.EqualFold(key, "listen") || strings.EqualFold(key, "advertise")
 }
@@ -149,6 +108,12 @@ func isClusterAddress(key string) bool {
 func keyNames() (names []string) {
 	new(Config).eachKey(func(key string, _ any) { names = append(names, key) })
 	return names
+}
+
+func isTable(name string) bool {
+	return slices.ContainsFunc(keyNames(), func(key string) bool {
+		return strings.HasPrefix(key, strings.ToLower(name)+".")
+	})
 }
 
 // ignore lists a key, and resets it.
@@ -249,6 +214,9 @@ func (c *Config) MayHaveSet(key string) bool {
 		otherTable, otherName := split(x.Key)
 		if slices.Contains(keyNames(), x.Key) || x.Key == "timing" {
 			return x.Key == key
+		}
+		if isTable(x.Key) { // as in [[admin]]
+			return strings.EqualFold(x.Key, table)
 		}
 		return strings.EqualFold(otherTable, table) || Nearest(otherName, []string{name}) != "" ||
 			strings.Contains(strings.ToLower(otherName), name)

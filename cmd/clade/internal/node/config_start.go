@@ -22,6 +22,7 @@ import (
 	"clade/cluster/local/keyring"
 	"clade/cluster/resolve"
 	"clade/cmd/clade/internal/ctl"
+	"clade/store/raftlog"
 )
 
 // checkStart looks for what a node would find if it started now from dir. Mistakes in the
@@ -60,7 +61,9 @@ func checkStart(ctx context.Context, c *config.Config, dir string) (warnings []s
 		}
 	}
 	if _, err := os.Stat(filepath.Join(dir, datadir.IdentityFile)); errors.Is(err, fs.ErrNotExist) {
-		return warnings, nil // the file may be meant for another machine
+		if _, err := os.Stat(filepath.Join(dir, datadir.RaftFile)); err != nil {
+			return warnings, nil //nolint:nilerr // the file may be meant for another machine
+		}
 	}
 	id, err := datadir.LoadIdentity(dir)
 	if err == nil && c.Node != id.Name {
@@ -76,7 +79,14 @@ func checkStart(ctx context.Context, c *config.Config, dir string) (warnings []s
 		warn(err)
 	}
 	_, _, err = datadir.Disks(dir)
-	warn(err)
+	warn(err, standsAlone(dir))
+	asOwnerOf(dir, func() {
+		if err := raftlog.Verify(filepath.Join(dir, datadir.RaftFile)); errors.Is(err, raftlog.ErrCorrupt) {
+			warn(errors.New("the Raft log is damaged, so the node would not start; 'clade serve' says what to do"))
+		} else if errors.Is(err, fs.ErrPermission) {
+			warn(err)
+		}
+	})
 	warn(checkListeners(ctx, c, dir)...)
 	return warnings, nil
 }
