@@ -67,7 +67,10 @@ func loopback(at string) bool {
 // configNotices reports ambiguous lines of config.toml.
 func configNotices(c *config.Config) (out []report.Problem) {
 	for i, note := range c.Notes {
-		out = append(out, report.Problem{Key: fmt.Sprintf("config-%d", i), What: datadir.ConfigFile + " of this node: " + note, Do: "correct it, then restart this node: systemctl restart clade"})
+		out = append(out, report.Problem{Key: fmt.Sprintf("config-%d", i),
+			What:     datadir.ConfigFile + " of this node: " + note,
+			Do:       "correct it, then restart this node: systemctl restart clade",
+			Alerting: report.Alerting{Quiet: report.QuietInfo}})
 	}
 	return out
 }

@@ -264,3 +264,38 @@ func TestAlertsEndWhileADrainedNodeStaysDown(t *testing.T) {
 	w.problems = nil
 	w.expect(hour+minute, "end disk-1")
 }
+
+func TestANetworkFailureSendsOneAlert(t *testing.T) {
+	for cut, key := range map[int]string{1: "node-1", 3: "quorum"} {
+		w := newWorld(t, 3, Webhook)
+		for _, isCut := range []bool{true, false} {
+			for _, n := range w.nodes[:cut] {
+				n.cut, n.shared = isCut, 0
+			}
+			w.run(minute)
+		}
+		w.expect(10*minute, "begin "+key, "end "+key)
+	}
+}
+
+func TestASiteThatIsSwitchedOffAlertsOnlyIfItStaysOff(t *testing.T) {
+	for downNs, want := range map[int64][]string{10 * minute: nil, hour: {"begin outage"}} {
+		w := newWorld(t, 3, Webhook)
+		w.siteOff = true
+		w.expect(minute)
+		for _, n := range w.nodes {
+			n.crash()
+		}
+		w.run(downNs)
+		for _, n := range w.nodes {
+			n.start()
+		}
+		w.siteOff = false
+		w.expect(10*minute, want...)
+
+		w.siteOff = true
+		w.expect(report.RebootNs+minute, "begin site-off")
+		w.siteOff = false
+		w.expect(minute, "end site-off")
+	}
+}

@@ -49,6 +49,8 @@ type Alert struct {
 	Causes []string `json:"causes"`           // keys of the problems that keep it open
 	Urgent []string `json:"urgent,omitempty"` // keys of the problems that it has reported as urgent
 	Notice bool     `json:"notice,omitempty"` // its cause leaves the cluster HEALTHY
+	// Withdrawn says that it has ended as redundant, so only those who got it are told of its end.
+	Withdrawn bool `json:"withdrawn,omitempty"`
 
 	// Times on the cluster's wall clock.
 	BeganMs  int64 `json:"began_ms"`
@@ -68,7 +70,12 @@ func (a *Alert) Owes(c Channel) bool {
 	if a.Key == OutageKey && c != Command && sent > 0 && a.Event == End {
 		return false // its first message has said that it is over; only scripts count on an end
 	}
-	return subscribed && sent < a.Stage
+	return subscribed && sent < a.Stage && (sent > 0 || !a.Withdrawn)
+}
+
+// told reports whether any channel has received a message about the alert.
+func (a *Alert) told() bool {
+	return slices.ContainsFunc(Channels, func(c Channel) bool { return a.Sent[c] > 0 })
 }
 
 // Attempts is what a node reports of its deliveries through one channel.

@@ -144,6 +144,7 @@ func (m *Machine) Step(o *Observation) {
 	steady := !calm && o.serving() && o.NowNs-max(m.service.sinceNs, m.service.plannedNs) >= settleNs
 	m.cluster.observe(o, s.Alerts(), calm, steady, &m.book)
 	m.own.observe(o, own, calm, steady, &m.book)
+	m.withdrawQuorumAlerts()
 	if o.decider() == m.self {
 		m.raiseOutage()
 		m.decide(&m.cluster)
@@ -179,6 +180,9 @@ func (m *Machine) Share(nowNs int64) *Exchange {
 func (m *Machine) Receive(nowNs int64, x *Exchange) {
 	m.service.hear(nowNs, x.From, x.Service)
 	m.merge(&x.Book)
+	if m.now != nil && nowNs-m.now.NowNs < settleNs { // the other node may be about to deliver
+		m.withdrawQuorumAlerts()
+	}
 }
 
 func (m *Machine) merge(theirs *Book) {

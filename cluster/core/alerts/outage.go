@@ -26,6 +26,7 @@ const (
 type Stamp struct {
 	ServedMs int64 `json:"served_ms"` // on the cluster's wall clock; 0: unknown
 	Stopped  bool  `json:"stopped"`   // the process then stopped in an orderly way
+	SiteOff  bool  `json:"site_off"`  // an operator had switched the site off
 }
 
 // ServiceAges describes a node's latest gap in service. It has ages, because clocks differ.
@@ -48,6 +49,7 @@ type service struct {
 	lastNs    int64 // when it last served
 	gapNs     int64 // length of the gap before sinceNs; 0: unknown
 	planned   bool  // that gap followed an orderly stop
+	siteOff   bool  // the site was switched off during that gap
 	compared  bool  // that gap needs no further attention
 	peers     map[raid.NodeID]peerService
 
@@ -69,6 +71,8 @@ func (s *service) step(o *Observation) (resumed bool) {
 			}
 		}
 	}
+	off := slices.ContainsFunc(o.Status.Problems, func(p report.Problem) bool { return p.Key == report.SiteOffKey })
+	s.stamp.SiteOff = s.stamp.SiteOff || off
 	if !o.serving() {
 		return false
 	}
@@ -81,12 +85,12 @@ func (s *service) step(o *Observation) (resumed bool) {
 				s.gapNs = max(o.WallMs-s.stamp.ServedMs, 1) * msNs
 			}
 		}
-		s.sinceNs, s.compared = o.NowNs, false
+		s.sinceNs, s.compared, s.siteOff = o.NowNs, false, s.stamp.SiteOff
 	}
 	if len(o.Peers()) < len(o.running())-1 {
 		s.gapNs = 1 // a node of an earlier release may have served meanwhile, and cannot say so
 	}
-	s.lastNs, s.stamp = o.NowNs, Stamp{ServedMs: o.WallMs}
+	s.lastNs, s.stamp = o.NowNs, Stamp{ServedMs: o.WallMs, SiteOff: off}
 	return resumed
 }
 
@@ -136,7 +140,7 @@ func (m *Machine) raiseOutage() {
 		return
 	}
 	leastNs := outageNs
-	if s.planned && len(o.Status.Nodes) == 1 { // the only node cannot restart without an outage
+	if s.siteOff || (s.planned && len(o.Status.Nodes) == 1) { // the only node cannot restart without an outage
 		leastNs = report.RebootNs
 	}
 	lengthNs := gap.StoppedNs - gap.ResumedNs
@@ -150,7 +154,7 @@ func (m *Machine) raiseOutage() {
 			return a.RaisedMs >= beganMs+lengthNs/msNs
 		}
 		announced := slices.Contains(a.Urgent, report.QuorumKey) || a.Key == report.SiteOffKey
-		return announced && (a.Open() || a.RaisedMs >= beganMs)
+		return announced && !a.Withdrawn && (a.Open() || a.RaisedMs >= beganMs)
 	}) {
 		return
 	}

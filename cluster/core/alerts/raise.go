@@ -85,11 +85,31 @@ func (m *Machine) isOver(a *Alert, absentNs int64) bool {
 	return absentNs >= settleNs && o.NowNs-m.service.plannedNs >= settleNs
 }
 
+// withdrawQuorumAlerts keeps one network failure from sending an alert for each node. Every node
+// that is cut off raises its own about the quorum, and usually cannot deliver it until it is back.
+// One is enough, and none is true if this node has had a quorum all along.
+func (m *Machine) withdrawQuorumAlerts() {
+	o := m.now
+	open := slices.DeleteFunc(m.cluster.open(&m.book), func(a *Alert) bool {
+		return !slices.Contains(a.Urgent, report.QuorumKey)
+	})
+	kept := max(slices.IndexFunc(open, (*Alert).told), 0)
+	servingSinceMs := o.WallMs - (o.NowNs-m.service.sinceNs)/msNs
+	for i, a := range open {
+		untrue := o.serving() && servingSinceMs < a.BeganMs
+		if !a.told() && (i != kept || untrue) {
+			a.Withdrawn = true
+			m.advance(a, End)
+		}
+	}
+}
+
 // earlier counts the recent alerts about the same problem. One that keeps coming back stays open
 // between its episodes, or it would flood the operator.
 func (m *Machine) earlier(a *Alert) (count int) {
 	for _, x := range m.book.Alerts {
-		if x.Key == a.Key && x.Node == a.Node && !x.Open() && a.BeganMs-x.RaisedMs < recurringNs/msNs {
+		if x.Key == a.Key && x.Node == a.Node && !x.Open() && !x.Withdrawn &&
+			a.BeganMs-x.RaisedMs < recurringNs/msNs {
 			count++
 		}
 	}

@@ -25,6 +25,7 @@ type world struct {
 	rejected          string           // it refuses messages with this key
 	received          []string         // "begin node-3"
 	heartbeats        int
+	siteOff           bool
 }
 
 type node struct {
@@ -34,6 +35,7 @@ type node struct {
 	own      []report.Problem
 	draining bool
 	offline  bool // it cannot reach the receiver
+	cut      bool // it reaches nothing
 	older    bool // it runs the previous release
 	shared   uint64
 
@@ -61,6 +63,10 @@ func (n *node) stop() {
 	n.draining, n.stamp.Stopped = true, true
 }
 
+func (n *node) reaches(other *node) bool {
+	return other.machine != nil && (other == n || (!n.cut && !other.cut))
+}
+
 func (w *world) status(self *node) *report.Status {
 	s := &report.Status{Name: "lab", Self: self.id, Problems: slices.Clone(w.problems), Notices: w.notices}
 	up := 0
@@ -71,7 +77,7 @@ func (w *world) status(self *node) *report.Status {
 			x.MaxFeature--
 		}
 		switch {
-		case n.machine == nil:
+		case !self.reaches(n):
 			x.State = "down"
 			p := report.Problem{Key: report.NodeKey(n.id), What: x.Name + " is down"}
 			if n.draining {
@@ -82,7 +88,7 @@ func (w *world) status(self *node) *report.Status {
 			s.Problems = append(s.Problems, report.Problem{Key: report.NodeKey(n.id) + "-drain",
 				Alerting: report.Alerting{Quiet: report.QuietChoice}})
 		}
-		if n.machine != nil {
+		if self.reaches(n) {
 			if up++; up == 1 {
 				s.Leader = n.id
 			}
@@ -91,6 +97,10 @@ func (w *world) status(self *node) *report.Status {
 	}
 	if s.LeaseValid = 2*up > len(w.nodes); !s.LeaseValid {
 		s.Leader, s.Problems = 0, []report.Problem{{Key: report.QuorumKey, Urgent: true}}
+	}
+	if w.siteOff {
+		s.Problems = []report.Problem{{Key: report.SiteOffKey, Urgent: true,
+			Alerting: report.Alerting{PatienceNs: report.RebootNs}}}
 	}
 	return s
 }
@@ -118,9 +128,13 @@ func (w *world) step(n *node) {
 	m.Step(&Observation{NowNs: w.nowNs, WallMs: 1e12 + w.nowNs/msNs, Status: s, Own: n.own, Channels: n.channels})
 	for _, c := range n.channels {
 		x := m.Next(c)
+		if x != nil && c != Heartbeat { // as in package notify
+			w.exchange(n)
+			x = m.Next(c)
+		}
 		switch {
 		case x == nil:
-		case w.broken || n.offline || (x.Key != "" && x.Key == w.rejected):
+		case w.broken || n.offline || n.cut || (x.Key != "" && x.Key == w.rejected):
 			m.Done(c, x, "refused")
 		case c == Heartbeat:
 			w.heartbeats++
@@ -130,12 +144,16 @@ func (w *world) step(n *node) {
 			m.Done(c, x, "")
 		}
 	}
-	if n.shared == m.Changes() {
-		return
+	if n.shared != m.Changes() {
+		w.exchange(n)
 	}
+}
+
+func (w *world) exchange(n *node) {
+	m := n.machine
 	n.shared = m.Changes()
 	for _, other := range w.nodes {
-		if other != n && other.machine != nil && !other.older {
+		if other != n && n.reaches(other) && !other.older {
 			other.machine.Receive(w.nowNs, w.overTheWire(m))
 			m.Receive(w.nowNs, w.overTheWire(other.machine))
 		}

@@ -37,7 +37,7 @@ func (w *View) restProblems(out *Status) (site bool) {
 		what += "; nodes that are not up: " + strings.Join(missing, ", ")
 		do = "switch these machines on, then: clade site on"
 	}
-	out.add(SiteOffKey, do, "%s", what).urgent()
+	out.add(SiteOffKey, do, "%s", what).urgent().after(RebootNs)
 	out.Health = "down"
 	return true
 }

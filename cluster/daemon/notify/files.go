@@ -51,7 +51,7 @@ func (f *files) storeStamp(stamp alerts.Stamp, inUse bool) {
 	path := filepath.Join(f.dir, datadir.ServedFile)
 	agedMs := max(stamp.ServedMs-f.stamp.ServedMs, f.stamp.ServedMs-stamp.ServedMs)
 	switch {
-	case agedMs*1e6 < alerts.StampEveryNs && stamp.Stopped == f.stamp.Stopped:
+	case agedMs*1e6 < alerts.StampEveryNs && stamp.Stopped == f.stamp.Stopped && stamp.SiteOff == f.stamp.SiteOff:
 	case inUse:
 		if f.succeeds(overwrite(path, stamp)) {
 			f.stamp = stamp
