@@ -97,5 +97,16 @@ func TestPrintedTimesCanBePasted(t *testing.T) {
 		s.expect("n1", "events --since "+at)
 		s.expect("n1", "backup restore db@"+at+" copy --dry-run")
 	}
+	const restoreAll = "backup restore --all --prefix new- --dry-run --since "
+	for _, since := range []string{"2w", "3600", "0", "yesterday", "2020-01-01T09:00:00+09:00"} {
+		s.expect("n1", restoreAll+since, "new-db")
+	}
+	s.expect("n1", restoreAll+"2200-01-01T09:00:00+09:00", "[exit")
+	s.expect("n1", restoreAll+"-1h", "[exit 2]")
+	for range 2 {
+		s.expect("n1", "token create x --role read --if-not-exists --expires 2200-01-01T09:00:00+09:00")
+	}
+	s.expect("n1", "token list --json", `"expires_ms": 7258118400000`)
+	s.expect("n1", "token create y --role read --expires yesterday", "[exit 2]")
 	s.expect("n1", "backup restore db@2w copy", "no backup", "[exit")
 }

@@ -16,6 +16,7 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -30,7 +31,7 @@ type restoreFlags struct {
 	newName       string // of the volume or group
 	labels        labelSelector
 	all           bool
-	since         time.Duration
+	since         sinceFlag
 
 	claims bool
 	csi    struct{ driver, storageClass, secret string }
@@ -64,7 +65,7 @@ repository that is unavailable. After an interruption, repeat the command to con
 	fl.StringVar(&f.group, "group", "", "restore this group: GROUP[@TIME]")
 	fl.BoolVar(&f.all, "all", false, "restore all volumes and groups, including deleted ones")
 	fl.StringVar(&f.query.Time, "at", "", "restore the newest backups at or before this time")
-	fl.DurationVar(&f.since, "since", 0, "with --all or --label: omit backups older than this, such as 7d")
+	fl.Var(&f.since, "since", "with --all or --label: omit backups older than this `time` or age, such as 7d")
 	fl.StringVar(&f.prefix, "prefix", "", "put this before the original names")
 	fl.StringVar(&f.request.Chosen.Layout, "layout", "", "layout of the new volumes (default: the original's)")
 	fl.StringVar(&f.request.Chosen.Class, "class", "", "disk class of the new volumes (default: the original's)")
@@ -89,8 +90,8 @@ func (f *restoreFlags) parse(cmd *cobra.Command, args []string) (err error) {
 		err = refusal.UsageError("--claims cannot be combined with --json")
 	case f.request.Hosts && (f.access.access != "" || len(f.access.hosts) > 0):
 		err = refusal.UsageError("--hosts cannot be combined with --access or --attach")
-	case f.since < 0 || (f.since > 0 && !f.many()):
-		err = refusal.UsageError("--since needs a positive duration, and --all or --label")
+	case f.since.age < 0 || (!f.since.first.IsZero() && !f.many()):
+		err = refusal.UsageError("--since needs a time or a positive duration, and --all or --label")
 	case f.many() && f.group == "" && len(args) == 0:
 		if _, err = f.labels.filter(cmd, nil); err == nil && f.query.Time != "" {
 			err = LocalError(errorOf(backup.ParseTime(f.query.Time)))
@@ -192,16 +193,17 @@ func (f *restoreFlags) jobs(cmd *cobra.Command, from *catalog, note func(string)
 
 func (f *restoreFlags) siteJobs(cmd *cobra.Command, all []backup.Series, note func(string)) (
 	jobs []*restore.Job, _ error) {
-	var since time.Time
-	if f.since > 0 {
-		since = time.Now().Add(-f.since)
-	}
-	selection := func(q backup.Query) []string {
+	since := f.since.first
+	runs := func(q backup.Query, since time.Time) []string {
 		chosen, _, _ := backup.Site(all, q, since) // finding none is a result too
 		return cli.Texts(chosen, func(c backup.Choice) string { return c.Run })
 	}
-	if text := zoneWarning(f.query, time.Now(), selection); text != "" {
+	if text := zoneWarning(f.query, time.Now(), func(q backup.Query) []string { return runs(q, since) }); text != "" {
 		note(text)
+	}
+	local, differs := localReading(f.since.text, time.Now())
+	if differs && !slices.Equal(runs(f.query, since), runs(f.query, local.First)) {
+		note(zonelessNote(f.since.text, "select something else", local.First))
 	}
 	chosen, notes, err := backup.Site(all, f.query, since)
 	if err != nil && f.prefix == "" {
@@ -314,4 +316,25 @@ func (f *restoreFlags) printClaims(cmd *cobra.Command, restored []restore.Result
 		}
 	}
 	return nil
+}
+
+// sinceFlag is a duration flag that also takes a time. The zero value is no limit.
+type sinceFlag struct {
+	text  string
+	age   time.Duration
+	first time.Time
+}
+
+func (*sinceFlag) Type() string     { return "duration" }
+func (s *sinceFlag) String() string { return cmp.Or(s.text, "0s") }
+
+func (s *sinceFlag) Set(text string) error {
+	*s = sinceFlag{text: text}
+	if age, err := time.ParseDuration(text); err == nil && age <= 0 {
+		s.age = age
+		return nil
+	}
+	span, err := timetext.Parse(text, time.Now().UTC())
+	s.first = span.First
+	return err
 }

@@ -106,7 +106,8 @@ func repeatTokenCreate(cmd *cobra.Command, env *commandEnv, spec api.TokenSpec, 
 	has, wanted := max(0, token.ExpiresMs-token.CreatedMs), max(0, spec.ExpiresMs-now.UnixMilli())
 	const slackMs = 60_000 // the node has dated the token, and the command its expiry
 	expired := token.ExpiresMs != 0 && token.ExpiresMs <= now.UnixMilli()
-	if expired || (has == 0) != (wanted == 0) || max(has-wanted, wanted-has) > slackMs {
+	sameLifetime := (has == 0) == (wanted == 0) && max(has-wanted, wanted-has) <= slackMs
+	if expired || (!sameLifetime && token.ExpiresMs != spec.ExpiresMs) {
 		d = append(d, "its validity differs: "+expiryText(token, now))
 	}
 	if len(d) == 0 && !env.out.json { // standard output is for the secret, which is shown only once

@@ -37,6 +37,16 @@ of the token.`,
 	}, tokenCreateCommand(env), tokenListCommand(env), tokenRevokeCommand(env))
 }
 
+// parseExpiry reads a lifetime, or the time of its end. Other texts yield the zero time.
+func parseExpiry(text string, now time.Time) time.Time {
+	var lifetime config.Duration
+	if lifetime.UnmarshalText([]byte(text)) == nil {
+		return now.Add(time.Duration(lifetime))
+	}
+	span, _ := timetext.Parse(text, now)
+	return span.First
+}
+
 func tokenCreateCommand(env *commandEnv) *cobra.Command {
 	var role, expires string
 	var volumes []string
@@ -54,14 +64,14 @@ func tokenCreateCommand(env *commandEnv) *cobra.Command {
 				return cli.WrongUsage(cmd, "--role fence needs --volumes, and no other role takes that flag")
 			}
 			if expires != "" {
-				var d config.Duration
-				if err := d.UnmarshalText([]byte(expires)); err != nil || d <= 0 {
-					return cli.WrongUsage(cmd, "--expires %q: write a time, as in 12h or 90d", expires)
+				end := parseExpiry(expires, now)
+				if !end.After(now) {
+					return cli.WrongUsage(cmd, "--expires %q: write a time, as in 90d, or a future date", expires)
 				}
 				if note := timetext.MonthNote(expires); note != "" {
 					warn(cmd, "--expires "+note)
 				}
-				spec.ExpiresMs = now.Add(time.Duration(d)).UnixMilli()
+				spec.ExpiresMs = end.UnixMilli()
 			}
 			if err := repeatTokenCreate(cmd, env, spec, now); err != nil || env.repeat.found() {
 				return err
@@ -85,7 +95,8 @@ func tokenCreateCommand(env *commandEnv) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&role, "role", "", "what the token allows: metrics, read, fence or admin")
 	cmd.Flags().StringSliceVar(&volumes, "volumes", nil, "with --role fence: the volumes whose hosts it may fence")
-	cmd.Flags().StringVar(&expires, "expires", "", "how long the token is valid, as in 90d (default: until it is revoked)")
+	cmd.Flags().StringVar(&expires, "expires", "",
+		"how long the token is valid, as in 90d, or until when (default: until it is revoked)")
 	_ = cmd.MarkFlagRequired("role") // fails only for a flag that does not exist
 	return env.repeat.addFlag(cmd)
 }
