@@ -247,7 +247,7 @@ func (c *Create) validate(s *State) error {
 	}
 	for _, v := range s.Volumes {
 		if v.Slot == c.Slot {
-			return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, v.Name)
+			return v.errSlotUsed()
 		}
 		if v.Name == c.Name {
 			return fmt.Errorf("volume name %q is %w in slot %d", c.Name, ErrExists, v.Slot)

@@ -94,7 +94,7 @@ func (c *ExportSnapshot) check(s *State) error {
 		return err
 	}
 	if other := s.Slot(c.Slot); other != nil {
-		return fmt.Errorf("slot %d is %w by volume %q", c.Slot, ErrExists, other.Name)
+		return other.errSlotUsed()
 	}
 	return checkNoExport(s.Volumes, c.Slot)
 }

@@ -47,6 +47,16 @@ func (s *State) CheckNotTrashed(vol raid.VolumeID) error {
 		s.addresses(v), v.Trash.Name)
 }
 
+// errSlotUsed refuses the volume's slot to another volume or an export.
+func (v *Volume) errSlotUsed() error {
+	err := fmt.Errorf("slot %d is %w by volume %q", v.Slot, ErrExists, v.Name)
+	if v.Trash == nil {
+		return err
+	}
+	return fmt.Errorf("%w, which is in the trash; choose another slot, or delete that volume permanently: "+
+		"clade volume delete --purge %s", err, v.Name)
+}
+
 // editLive returns a copy of the volume that a command is about to change, unless it is in the
 // trash.
 func (s *State) editLive(c Body, vol raid.VolumeID) (*Volume, error) {

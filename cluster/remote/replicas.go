@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"sync"
 
 	"clade/cluster/api"
@@ -157,6 +158,10 @@ func freeSlot(st *membership.State, status *report.Status, peer *membership.Peer
 		why, next = fmt.Sprintf(": it has reached the limit of %d volumes", membership.MaxVolumes), "delete a volume"
 	case slots.Several():
 		why = fmt.Sprintf(": slots %d-%d are used, or are not on an active shelf (clade shelf list)", first, last)
+	}
+	inTrash := func(v *membership.Volume) bool { return v.Trash != nil && first <= int(v.Slot) && int(v.Slot) <= last }
+	if slices.ContainsFunc(st.Volumes, inTrash) {
+		next = "empty its trash (see clade volume trash), or " + next
 	}
 	return 0, refusal.New(next, "cluster %s has no free slot for replicas from %s%s", st.Name, peer.Name, why)
 }

@@ -40,6 +40,8 @@ func TestProtectAndTrashCommands(t *testing.T) {
 	n.fails(nil, "volume show db", 4, "clade volume undelete db")
 	n.fails(nil, "volume delete trash-1-db --yes --force", 4, "--purge")
 	n.fails(nil, "volume delete --label env=test --yes", 4, "no volume")
+	n.fails(nil, "volume create other --size 1MiB --slot 1", 4, "--purge trash-1-db")
+	n.fails(nil, "snapshot schedule trash-1-db --daily 1 --dry-run", 4, "is in the trash")
 	n.fails(nil, "volume create large --size 10GiB", 4, "; empty the trash")
 
 	n.ok(nil, "volume create db --size 1MiB")
@@ -95,7 +97,24 @@ func TestReplicationAndTheTrash(t *testing.T) {
 
 	s.expect("dr", "volume delete os --yes", "stays in the trash")
 	s.await("prod", "replication status os", "stopped")
+	if out := s.expect("dr", "replication status --json"); strings.Contains(out, "trash-2-os") {
+		t.Errorf("a replica in the trash is listed:\n%s", out)
+	}
+	s.expect("dr", "peer set prod --slots 20-22")
+	s.expect("prod", "replication start os --to dr")
+	s.await("prod", "replication status os", "empty its trash")
 	s.expect("dr", "replication promote trash-2-os --force", "is in the trash", "[exit 4]")
 	s.expect("dr", "volume undelete os")
 	s.expect("dr", "replication promote os --force", "is primary")
+}
+
+func TestAnUnavailableVolumeInTheTrashOnlyDegradesTheCluster(t *testing.T) {
+	t.Parallel()
+	s := threeNodes(t)
+	running("n1", "volume trash 1h", "volume create db --size 1MiB --layout 2+1",
+		"volume create scratch --size 1MiB --layout 1+0 --disks 3", "volume delete db scratch --yes",
+		"disk detach 3 --yes")(s)
+	s.await("n1", "status", "is degraded: it is in the trash")
+	s.await("n1", "status", "(trash-2-scratch) is ")
+	s.expect("n1", "status", ": DEGRADED", "[exit 4]")
 }

@@ -44,7 +44,7 @@ const period = (seconds) => duration(seconds * 1000).replace(/(?<=[hm])0[ms]$/, 
 
 /** @param {Status} s */
 export function replicationPage(s) {
-  const replicated = s.volumes.filter((v) => v.replication);
+  const replicated = s.volumes.filter((v) => v.replication && !v.trash);
   /**
    * @param {string} title
    * @param {(r: api.Replication) => string | number} sort

@@ -40,6 +40,9 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 	if v.IsReplica() && !want.Off() {
 		err = blockmap.ErrReplica
 	}
+	if v.Trash != nil {
+		err = fmt.Errorf("it is in the trash; to use it again: %s", refusal.Command("volume", "undelete", v.Address))
+	}
 	if err != nil {
 		return nil, fail(string(refusal.Refused), "", "volume %s (%s): %v", v.Address, v.Name, err)
 	}

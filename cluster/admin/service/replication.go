@@ -143,11 +143,11 @@ func (r *Replication) List(ctx context.Context) ([]api.Replication, error) {
 	return Replications(&st.Cluster), nil
 }
 
-// Replications returns the replicated volumes of a status.
+// Replications returns the replicated volumes of a status, except those in the trash.
 func Replications(s *report.Status) []api.Replication {
 	out := []api.Replication{}
 	for i := range s.Volumes {
-		if x := s.Volumes[i].Replication; x != nil {
+		if x := s.Volumes[i].Replication; x != nil && s.Volumes[i].Trash == nil {
 			out = append(out, *x)
 		}
 	}

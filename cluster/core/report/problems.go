@@ -84,7 +84,10 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 
 // judge derives the cluster's health from the problems. Notices do not count.
 func (s *Status) judge() {
-	stopped := func(v VolumeStatus) bool { return v.Health == "down" || v.Health == "suspended" || v.Health == "lost" }
+	// A volume in the trash has no hosts, so its outage only degrades the cluster.
+	stopped := func(v VolumeStatus) bool {
+		return v.Trash == nil && (v.Health == "down" || v.Health == "suspended" || v.Health == "lost")
+	}
 	switch {
 	case s.Leader == 0 || slices.ContainsFunc(s.Volumes, stopped):
 		s.Health = "down"

@@ -164,7 +164,9 @@ func downAdvice(s *Status, v *VolumeStatus) (do, fallback string) {
 
 func degradedText(v *VolumeStatus) string {
 	usable := "hosts can use it, but"
-	if v.Origin != nil && v.Origin.Unavailable != "" {
+	if v.Trash != nil {
+		usable = "it is in the trash, and"
+	} else if v.Origin != nil && v.Origin.Unavailable != "" {
 		usable = "reads of inherited blocks may wait or fail, and"
 	}
 	return fmt.Sprintf("volume %s (%s) is degraded: %s it %s until %s in sync again",
