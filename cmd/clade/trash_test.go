@@ -3,6 +3,7 @@
 package main
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -117,4 +118,22 @@ func TestAnUnavailableVolumeInTheTrashOnlyDegradesTheCluster(t *testing.T) {
 	s.await("n1", "status", "is degraded: it is in the trash")
 	s.await("n1", "status", "(trash-2-scratch) is ")
 	s.expect("n1", "status", ": DEGRADED", "[exit 4]")
+}
+
+func TestAGroupRollsBackWithoutAMemberInTheTrash(t *testing.T) {
+	t.Parallel()
+	n := newOneNode(t)
+	for _, line := range []string{"volume trash 1h", "volume create db --size 1MiB", "volume create os --size 1MiB",
+		"group create vm db os", "group schedule vm --daily 3"} {
+		n.says(line)
+	}
+	n.untilPrints("group snapshots vm", "complete")
+	n.says("volume delete db --yes")
+	s := sites{n.script}
+	list, err := s.answering("", "group snapshots vm") // says would mask the name's time
+	s.check(err)
+	rollback := "group rollback " + regexp.MustCompile(`vm@\S+`).FindString(list)
+	n.says(rollback+" --dry-run", "The volumes os return", "clade volume undelete trash-1-db")
+	n.says("volume undelete trash-1-db")
+	n.says(rollback+" --dry-run", "The volumes os, db return")
 }

@@ -229,9 +229,12 @@ func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptio
 		}
 		for _, m := range x.Members {
 			if v := x.state.Volume(m.Vol); v != nil && !m.Lost && !slices.Contains(g.Volumes, m.Vol) {
+				include := refusal.Command("group", "add", g.Name, v.Name)
+				if v.Trash != nil {
+					include = refusal.Command("volume", "undelete", v.Name)
+				}
 				result.Warnings = append(result.Warnings, fmt.Sprintf("Volume %s is in this group snapshot, but has "+
-					"left the group, and is not rolled back. To include it: %s",
-					v.Name, refusal.Command("group", "add", g.Name, v.Name)))
+					"left the group, and is not rolled back. To include it: %s", v.Name, include))
 			}
 		}
 	}
