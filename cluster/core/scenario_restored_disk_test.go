@@ -193,7 +193,8 @@ func TestAFloorCostsEachNodeOneWrite(t *testing.T) {
 	}
 	leader, _ := l.box(1).node.group.Leader()
 	l.box(leader%3 + 1).logDelayNs = 20 * ms // it learns of each commit before it has stored the entry
-	writeFor(4)                              // the nodes fall into step
+	// The nodes fall into step within a few periods.
+	writeFor(4)
 	host.writeUntilFloor(1, 1)
 	l.pass(second)
 	before := l.box(1).node.State().Applied

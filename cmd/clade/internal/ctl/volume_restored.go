@@ -114,6 +114,11 @@ func (p *sidePlan) command(v *report.VolumeStatus, oldData bool) (*membership.Ke
 		return nil, refusal.Fail(refusal.Refused,
 			"Bring back the current disks. To use the older data instead: "+force("--old-data"),
 			"volume %s: %s", named(v), p.status.WentBackText(b))
+	case len(p.Rewind) == 0 && !membership.CapSalvage.At(p.status.FeatureLevel):
+		return nil, refusal.Fail(refusal.Refused,
+			"Bring back the current disks. To keep every data block instead, as after a power cut, "+
+				"run clade upgrade finish, then repeat this command",
+			"volume %s has no consistent older state: %s", named(v), p.NoRewind)
 	case len(p.Rewind) == 0:
 		return nil, refusal.Fail(refusal.Refused, fmt.Sprintf("Bring back the current disks, restore all machines "+
 			"from images of the same moment, or restore the volume from a backup. To salvage what other disks hold, "+
