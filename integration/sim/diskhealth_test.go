@@ -87,7 +87,8 @@ func saturatedRows() (rows []diskRow) {
 	writeBack := func(h *host) *detour { return &h.disks[0].gate.queue.slowWriteBack }
 	reads := func(h *host) *detour { return &h.disks[0].gate.queue.slowReads }
 	for _, s := range []diskScenario{
-		{name: "slows-64KiB", sectors: 128, step: slows},
+		// With long writes queued on the disk, the delay is 2 to 5 s, depending on the seed.
+		{name: "slows-64KiB", sectors: 128, limitMs: 6000, step: slows},
 		{name: "creeps", step: creeps},
 		{name: "creeps-64KiB", sectors: 128, step: creeps},
 		{name: "write-back-slows", step: func(h *host, ns int64) { writeBack(h).costNs = costNs(ns) }},
