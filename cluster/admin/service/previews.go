@@ -44,7 +44,8 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 		err = fmt.Errorf("it is in the trash; to use it again: %s", refusal.Command("volume", "undelete", v.Address))
 	}
 	if err != nil {
-		return nil, fail(string(refusal.Refused), "", "volume %s (%s): %v", v.Address, v.Name, err)
+		code := cmp.Or(string(refusal.CodeOf(err)), api.CodeConflict)
+		return nil, fail(code, "", "volume %s (%s): %v", v.Address, v.Name, err)
 	}
 	has, err := s.node.Snapshots(ctx, v.ID)
 	if err != nil {
