@@ -108,7 +108,7 @@ var unfollowedAdvice = map[string][]string{
 	"it only shows something": {"status", "top", "df", "disk list", "snapshot list", "group snapshots",
 		"migration list", "peer list", "replication status", "shelf list", "upgrade status",
 		"initiator discover", "state export",
-		"backup list", "backup schedule"},
+		"backup list", "backup schedule", "volume trash"},
 	"it limits the harm or reveals the cause, but does not end the problem": {"node invite", "handoff",
 		"migration pause", "group snapshot", "volume default-access", "initiator copy", "initiator nbd",
 		"backup verify"},

@@ -9,6 +9,8 @@ var enums = map[string]string{
 		"open_to_all wrong_node needs_upgrade conflict changed damaged too_large no_answer unfinished",
 	"Event.kind": "command failover handoff serving node_joined node_removed node_down node_up leader " +
 		"volume_created volume_deleted degraded in_sync migration deletion problem volume disk node shelf backup",
+	"AlertTarget.kind":      "webhook mail heartbeat notify",
+	"AlertTest.kind":        "webhook mail heartbeat notify",
 	"Node.state":            "up down booting",
 	"Host.auth":             "dhchap none",
 	"Attachment.transport":  "aoe nvme",

@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -91,7 +92,7 @@ func (w *View) linkHoldNotices(out *Status) {
 		}
 		x := &out.Nodes[i]
 		say(nodeKey(x)+"-link-hold", "check its cable, its network card and its switch port. To move a volume "+
-			"there earlier: clade handoff VOLUME "+x.Name,
+			"there earlier: "+refusal.Command("handoff", "VOLUME", x.Name),
 			"a SAN link of node %s %s. The node gets no volumes back until the link has worked for another %s",
 			x.Name, failed, waitText(hold.LeftNs))
 	}

@@ -21,7 +21,7 @@ func (s *Status) parityNotice(state *membership.State) {
 	for i, mv := range state.Volumes {
 		v, l := &s.Volumes[i], mv.Data.Layout
 		inUse := mv.Trash == nil && v.Health == "healthy"
-		if l.M > 0 || v.NextLayout != "" || !inUse || !s.fitsParity(state, v, int(l.K)) {
+		if l.M > 0 || v.NextLayout != "" || !inUse || !s.fitsParity(state, v, l.K) {
 			continue
 		}
 		if len(bare) == 0 {

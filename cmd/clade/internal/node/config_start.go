@@ -130,8 +130,9 @@ func mayListenAt(pid int, address string) bool {
 	if err != nil || slices.Contains(open, "") { // it belongs to another user
 		return true
 	}
-	v4, _ := proc.NetTCP() // a machine may lack either protocol
-	v6, _ := proc.NetTCP6()
+	// A machine may lack either protocol. The suggested replacement needs a kernel module.
+	v4, _ := proc.NetTCP()                   //nolint:staticcheck // see above
+	v6, _ := proc.NetTCP6()                  //nolint:staticcheck // see above
 	_, port, _ := net.SplitHostPort(address) // it is valid
 	for _, socket := range append(v4, v6...) {
 		isOwn := slices.Contains(open, fmt.Sprintf("socket:[%d]", socket.Inode))
