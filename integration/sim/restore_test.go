@@ -80,7 +80,7 @@ func TestImagesOfDifferentTimesAreNotMixed(t *testing.T) {
 func TestRevealedImagesAreRemembered(t *testing.T) {
 	var total totals
 	total.run(t, 10000330050652, options{features: featRestore | featMove, only: true})
-	total.expect(t, "old data accepted")
+	total.expect(t, "volume needs its backup")
 }
 
 // The images are taken under load, so they end with a write that may be uncommitted.
@@ -98,11 +98,12 @@ func TestDamagedImagesAreReported(t *testing.T) {
 }
 
 // The restored nodes elect a leader just before the current node connects, and apply no command.
+// They lack only floors, so one side yields, and no operator is needed.
 func TestAForkWithoutACommandIsNoticed(t *testing.T) {
 	expectRestores(t, []uint64{2}, 1, 2, func(hosts []*host) restorePlan {
 		connectAfterElection(hosts[0])
 		return restorePlan{restored: hosts[1:], outage: cutOff, aged: true}
-	}, "history kept, restored: true")
+	}, "node yields")
 }
 
 // connectAfterElection tells restored nodes the history of a host as soon as they have a leader.
