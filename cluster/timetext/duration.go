@@ -64,3 +64,15 @@ func MonthNote(text string) string {
 	n := strings.Trim(text, " M")
 	return fmt.Sprintf(`%q is ambiguous, and was read as %s minute(s): write "%[2]sm", or "30d" for a month`, text, n)
 }
+
+// Duration returns the shortest usual form that ParseDuration reads back, such as 14d or 1h30m.
+func Duration(d time.Duration) string {
+	const day = 24 * time.Hour
+	switch {
+	case d == Never:
+		return "never"
+	case d > 0 && d%day == 0:
+		return fmt.Sprintf("%dd", d/day)
+	}
+	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(d.String())
+}

@@ -11,7 +11,6 @@ import (
 	"github.com/dustin/go-humanize"
 
 	"clade/cluster/api"
-	"clade/cluster/core/mapped"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
@@ -36,7 +35,7 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 		return nil, err
 	}
 	want := wire.Schedule(x)
-	err = mapped.CheckSnapshot(&wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &want})
+	err = wire.CheckSchedule(want)
 	if v.IsReplica() && !want.Off() {
 		err = blockmap.ErrReplica
 	}

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/volref"
-	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
 	"clade/membership"
@@ -43,7 +42,7 @@ func TrashPeriodText(seconds int64) string {
 	if seconds == 0 {
 		return api.TrashOff
 	}
-	return config.Duration(time.Duration(seconds) * time.Second).String()
+	return timetext.Duration(time.Duration(seconds) * time.Second)
 }
 
 // FindInTrash finds a volume in the trash as findVolume would, or else by the name that it had.

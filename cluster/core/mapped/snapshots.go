@@ -74,19 +74,12 @@ func CheckSnapshot(q *wire.SnapshotRequest) error {
 	case q.Op == wire.SnapshotSchedule && q.Schedule == nil:
 		return errors.New(`the request has no "schedule"`)
 	case q.Op == wire.SnapshotSchedule:
-		if n := int(q.Schedule.Hourly) + int(q.Schedule.Daily) + int(q.Schedule.Weekly); n > scheduledMax {
-			return fmt.Errorf("a schedule keeps %d snapshots at most, not %d", scheduledMax, n)
-		}
-		return membership.CheckTimezone(q.Schedule.Timezone)
+		return wire.CheckSchedule(*q.Schedule)
 	case q.Op != wire.SnapshotCreate && q.ID != "":
 		return nil
 	}
 	return blockmap.CheckName(q.Name)
 }
-
-// scheduledMax leaves space for the snapshot that a schedule takes before it deletes one, and for
-// some that operators take.
-const scheduledMax = blockmap.SnapshotsMax - 16
 
 // NeedsPool reports whether a volume has to get a pool before it can take a request.
 func NeedsPool(q *wire.SnapshotRequest) bool {

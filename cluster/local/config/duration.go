@@ -1,8 +1,6 @@
 package config
 
 import (
-	"fmt"
-	"strings"
 	"time"
 
 	"clade/cluster/timetext"
@@ -21,16 +19,7 @@ func (d *Duration) UnmarshalText(text []byte) error {
 }
 
 // String returns the duration as an operator would write it, such as 14d or never.
-func (d Duration) String() string {
-	const day = 24 * time.Hour
-	switch t := time.Duration(d); {
-	case t == timetext.Never:
-		return "never"
-	case t > 0 && t%day == 0:
-		return fmt.Sprintf("%dd", t/day)
-	}
-	return strings.NewReplacer("h0m0s", "h", "m0s", "m").Replace(time.Duration(d).String())
-}
+func (d Duration) String() string { return timetext.Duration(time.Duration(d)) }
 
 // MarshalText writes the form of String.
 func (d Duration) MarshalText() ([]byte, error) { return []byte(d.String()), nil }

@@ -1,0 +1,20 @@
+package wire
+
+import (
+	"fmt"
+
+	"clade/membership"
+	"clade/raid/blockmap"
+)
+
+// scheduledMax leaves space for the snapshot that a schedule takes before it deletes one, and for
+// some that operators take.
+const scheduledMax = blockmap.SnapshotsMax - 16
+
+// CheckSchedule returns what is wrong with a snapshot schedule.
+func CheckSchedule(s Schedule) error {
+	if n := int(s.Hourly) + int(s.Daily) + int(s.Weekly); n > scheduledMax {
+		return fmt.Errorf("a schedule keeps %d snapshots at most, not %d", scheduledMax, n)
+	}
+	return membership.CheckTimezone(s.Timezone)
+}
