@@ -252,6 +252,7 @@ func TestADiskThatLosesItsTailWhileItIsAwayIsFoundOut_C15(t *testing.T) {
 		past := d.dev.Clone(1)
 		w.sleep(100 * ms)
 		d.replace(past)
+		d.restored = true // so an event may name it
 		w.checks.forgetDisk(d)
 		x.powerLoss(1500 * ms) // long enough to be stale, as of what it has lost
 		w.sleep(4 * second)
