@@ -207,7 +207,7 @@ func recoversQuickly(t testing.TB) {
 			h.turn()
 		}
 		longest = max(longest, h.timed(h.reopen))
-		if longest > 17*time.Second {
+		if longest > 24*time.Second { // 17 s for the replay, and 7 s to verify the last writes
 			t.Fatalf("recovery takes %v", longest)
 		}
 		if !slices.IsSorted(h.progress) || !slices.Contains(h.progress, 50) || slices.Max(h.progress) > 99 {
