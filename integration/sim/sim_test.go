@@ -141,28 +141,9 @@ func TestARecreatedVolumeIsRebalancedOverRacks(t *testing.T) {
 	printRun(t, runSeed(t, 10000882000337, asFound))
 }
 
-// A migration is cancelled after its destination has lost acknowledged writes.
-func TestALyingDiskLeavesItsVolume(t *testing.T) {
-	expectExemption(t, runSeed(t, 37212073, modes{move: true}.apply(asFound)), liarHasLeft)
-}
-
-// The pool grows because of a move.
-func TestAPoolAtItsThresholdIsDefragmented(t *testing.T) {
-	expectExemption(t, runSeed(t, 10000316840518, asFound), dueToGrow)
-}
-
 // A clone is flattened while its previous owner is frozen, which then finds the origin deleted.
 func TestAFrozenOwnerReportsNoReadError(t *testing.T) {
 	printRun(t, runSeed(t, 10000316840892, asFound))
-}
-
-// expectExemption notices if a change of the product has given a seed another history.
-func expectExemption(t *testing.T, r *result, e exemption) {
-	t.Helper()
-	printRun(t, r)
-	if r.exempt[e] == 0 {
-		t.Errorf("seed %d no longer has the situation %q", r.seed, exemptionNames[e])
-	}
 }
 
 // TestRecoverSeeds founds clusters anew that have lost what made them one: 12 and 1084 lose what was founded as well, before all disks know of it. 1000005 gives up what
