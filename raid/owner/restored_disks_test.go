@@ -35,6 +35,7 @@ func aRestoredDiskIsNotTrusted(t testing.TB) {
 	old := tr.disk(diskB).Copy()
 	tr.writesFor(w, 3, 100)
 	w.kill()
+	tr.forgetPeerAcks()
 	tr.disks[diskB-1] = old
 	w = tr.serve()
 	for block, val := range tr.want {

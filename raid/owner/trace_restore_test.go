@@ -187,6 +187,7 @@ func aFloorIsNeverAheadOfADisk(t testing.TB) {
 	tr.pass(second)
 	w.held = func(r DiskRequest) bool { return r.Env().Disk == diskB }
 	w.write(0, 2)
+	tr.pass(500 * ms) // until the next step
 	w = w.takeoverAbove()
 	tr.lose(diskA)
 	tr.serves(w)
@@ -228,6 +229,7 @@ func anImageThatLacksOneWriteIsNoticed(t testing.TB) {
 	tr.pass(second)
 	tr.applyOn(diskC)
 	w.kill()
+	tr.forgetPeerAcks()
 	tr.disks[diskB-1] = image
 	tr.heal()
 }
@@ -416,4 +418,12 @@ func anImageOfAnUnfinishedMigrationIsNoticed(t testing.TB) {
 	w = tr.serve()
 	tr.until("D is in sync", func() bool { return tr.v.Member(diskD).InSync })
 	tr.moved(w)
+}
+
+// forgetPeerAcks leaves the disks as an owner of an older release would, so that only the in-sync
+// lists can reveal an image.
+func (tr *trace) forgetPeerAcks() {
+	for _, d := range tr.disks {
+		d.ForgetPeerAcks()
+	}
 }

@@ -58,6 +58,7 @@ func anOldImageReturnsAfterATakeover(t testing.TB) {
 	restoreWhileStale(t, func(tr *trace, w *tracedOwner) {
 		tr.writesFor(w, 2, 100)
 		w.kill()
+		tr.forgetPeerAcks()
 		tr.lose(diskB)
 	})
 }
@@ -81,6 +82,7 @@ func anImageIsAsOldAsRaft(t testing.TB) {
 	w = w.restart()
 	tr.writesFor(w, 2, 100)
 	w.kill()
+	tr.forgetPeerAcks()
 	tr.disks[diskB-1] = image
 	v.Epoch = v.NextEpoch(tr.disk(diskA).Fence()) - 1
 	v.Ver = tr.v.Ver + 1

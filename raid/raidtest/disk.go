@@ -540,6 +540,9 @@ func copied(rec *raid.Record) *raid.Record {
 	return &c
 }
 
+// ForgetPeerAcks drops what the disk knows of the other disks' acknowledgements.
+func (m *Disk) ForgetPeerAcks() { m.peerAcks = nil }
+
 // Commit returns the commit point that the disk knows.
 func (m *Disk) Commit() raid.Seq { return m.commit }
 
