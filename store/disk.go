@@ -94,7 +94,7 @@ func (d *Disk) Tick(nowNs int64) {
 }
 
 // lifeID differs after each opening of the disk. The kernel's boot id alone would miss a drive or
-// an enclosure that has lost power by itself.
+// an enclosure that has lost power while its machine kept running.
 func (d *Disk) lifeID() raid.BootID {
 	id := d.cfg.BootID
 	binary.LittleEndian.PutUint64(id[8:], binary.LittleEndian.Uint64(id[8:])+d.jrn.incarnation)

@@ -75,7 +75,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 	})
 }
 
-// open has the node's keeper open all addresses: those that somebody has chosen before the web
+// open has the node's keeper open all addresses: first the configured ones, and then the web
 // UI's, which takes any that is free.
 func (s *Server) open(ctx context.Context) {
 	keep := func(setting string, listen func() (net.Listener, error)) {

@@ -17,7 +17,7 @@ import (
 
 const (
 	// lingerNs is how long a volume stays ready after an input, because more may follow. It is
-	// short, because every turn steps every ready volume, whoever the turn's input is for.
+	// short, because every turn steps every ready volume, even those that have no new input.
 	lingerNs = ms
 	// timerSlackNs is how late a timer may expire. Timers share the node's ticks, instead of waking
 	// the process once for each volume.
