@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,12 +62,36 @@ func commandReference() string {
 			fmt.Fprintf(&page, "| [%s](#clade-%[1]s) | %s |\n", cmd.Name(), tableCell(cmd.Short))
 		}
 	}
-	writeCommand(&page, root, "##")
+	common := commonFlags(root)
+	page.WriteString("\n## Common flags\n\nEach command lists which of these it takes.\n")
+	writeFlagTable(&page, "Flag", common)
+	writeCommand(&page, root, "##", common)
 	return page.String()
 }
 
+// commonFlagUses is how many commands must describe a flag alike for the page to explain it once.
+const commonFlagUses = 10
+
+// flagRow is a flag, as the reference describes it.
+type flagRow struct{ name, syntax, meaning, value string }
+
+func commonFlags(root *cobra.Command) (common []flagRow) {
+	uses := map[flagRow]int{}
+	for pending := []*cobra.Command{root}; len(pending) > 0; pending = pending[1:] {
+		for _, row := range flagRows(pending[0].LocalFlags()) {
+			uses[row]++
+			if uses[row] == commonFlagUses {
+				common = append(common, row)
+			}
+		}
+		pending = append(pending, pending[0].Commands()...)
+	}
+	slices.SortFunc(common, func(a, b flagRow) int { return strings.Compare(a.name, b.name) })
+	return common
+}
+
 // writeCommand describes a command, and then its subcommands.
-func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string) {
+func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string, common []flagRow) {
 	description := cmd.Long
 	if description == "" {
 		description = cmd.Short + "."
@@ -78,11 +103,11 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string) {
 	if len(cmd.Aliases) > 0 {
 		fmt.Fprintf(page, "\nAliases: `%s`\n", strings.Join(cmd.Aliases, "`, `"))
 	}
-	writeFlags(page, "Flag", cmd.LocalNonPersistentFlags())
 	if cmd.HasSubCommands() {
-		writeFlags(page, "Flag, also of the subcommands", cmd.PersistentFlags())
+		writeFlags(page, "", cmd.LocalNonPersistentFlags(), common)
+		writeFlags(page, ", also of the subcommands", cmd.PersistentFlags(), common)
 	} else {
-		writeFlags(page, "Common flag", cmd.PersistentFlags())
+		writeFlags(page, "", cmd.LocalFlags(), common)
 	}
 	if cmd.Example != "" {
 		example := strings.ReplaceAll("\n"+strings.TrimRight(cmd.Example, "\n"), "\n  ", "\n")
@@ -93,16 +118,38 @@ func writeCommand(page *strings.Builder, cmd *cobra.Command, heading string) {
 	}
 	for _, sub := range cmd.Commands() {
 		if sub.IsAvailableCommand() {
-			writeCommand(page, sub, heading)
+			writeCommand(page, sub, heading, common)
 		}
 	}
 }
 
-func writeFlags(page *strings.Builder, title string, flags *pflag.FlagSet) {
-	if !flags.HasAvailableFlags() {
-		return
+// writeFlags explains a command's own flags, and only names the common ones.
+func writeFlags(page *strings.Builder, scope string, flags *pflag.FlagSet, common []flagRow) {
+	var own []flagRow
+	var names []string
+	for _, row := range flagRows(flags) {
+		if slices.Contains(common, row) {
+			names = append(names, "`--"+row.name+"`")
+		} else {
+			own = append(own, row)
+		}
 	}
-	fmt.Fprintf(page, "\n| %s | Meaning | Default |\n|---|---|---|\n", title)
+	writeFlagTable(page, "Flag"+scope, own)
+	if len(names) > 0 {
+		fmt.Fprintf(page, "\n[Common flags](#common-flags)%s: %s\n", scope, strings.Join(names, ", "))
+	}
+}
+
+func writeFlagTable(page *strings.Builder, title string, rows []flagRow) {
+	if len(rows) > 0 {
+		fmt.Fprintf(page, "\n| %s | Meaning | Default |\n|---|---|---|\n", title)
+	}
+	for _, row := range rows {
+		fmt.Fprintf(page, "| `%s` | %s | %s |\n", row.syntax, row.meaning, row.value)
+	}
+}
+
+func flagRows(flags *pflag.FlagSet) (rows []flagRow) {
 	flags.VisitAll(func(f *pflag.Flag) {
 		if f.Hidden {
 			return
@@ -120,8 +167,9 @@ func writeFlags(page *strings.Builder, title string, flags *pflag.FlagSet) {
 		if f.Name == "node" && f.DefValue == machine.HostName() {
 			value = "the host name"
 		}
-		fmt.Fprintf(page, "| `%s` | %s | %s |\n", name, tableCell(usage), value)
+		rows = append(rows, flagRow{f.Name, name, tableCell(usage), value})
 	})
+	return rows
 }
 
 const configIntroduction = "# Configuration reference\n\n" +
