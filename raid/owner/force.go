@@ -48,30 +48,31 @@ func (r *forcedResync) why() string {
 // the others.
 const openWaitNs = 10 * second
 
-// mayResync reports whether x is the next disk to resync. In a short volume that is the disk that
-// has missed the least, because it has data that others lack. If the resync of a disk that has
-// missed more must be aborted for x, that disk is returned.
-func (r *forcedResync) mayResync(x *disk, l disks, joining joins, v *raid.Volume, nowNs int64) (may bool,
+// mayResync reports whether candidate is the next disk to resync. In a short volume that is the
+// disk that has missed the least, because it has data that others lack. If the resync of a disk
+// that has missed more must be aborted for the candidate, that disk is returned.
+func (r *forcedResync) mayResync(candidate *disk, all disks, joining joins, v *raid.Volume, nowNs int64) (may bool,
 	preempted *disk) {
 	if !r.short {
 		return true, nil
 	}
-	s := v.Member(x.id).Stale
-	for _, y := range l {
-		// The InSync of a disk in W may still apply, even if the disk is unreachable.
-		if y == x || y.inSync || (!y.link.up && !y.inW) {
+	stalePoint := v.Member(candidate.id).Stale
+	for _, rival := range all {
+		// The InSync of a disk in the write set may still apply, even if the disk is unreachable.
+		if rival == candidate || rival.inSync || (!rival.link.up && !rival.inW) {
 			continue
 		}
-		t := v.Member(y.id).Stale
-		first := t > s || (t == s && y.id < x.id)
-		ready := y.link.started && nowNs >= y.away.rejoinNs && !(y.damaged && t != 0)
-		switch joined := joining.of(y) != nil; {
-		case first && (joined || ready || (t > 0 && !y.link.started && nowNs-r.sinceNs < openWaitNs)):
+		rivalPoint := v.Member(rival.id).Stale
+		rivalFirst := rivalPoint > stalePoint || (rivalPoint == stalePoint && rival.id < candidate.id)
+		ready := rival.link.started && nowNs >= rival.away.rejoinNs && !(rival.damaged && rivalPoint != 0)
+		opening := rivalPoint > 0 && !rival.link.started && nowNs-r.sinceNs < openWaitNs
+		switch joined := joining.of(rival) != nil; {
+		case rivalFirst && (joined || ready || opening):
 			return false, nil
-		case !first && joined:
-			if !y.inW && x.away.backoffNs < backoffOtherMaxNs {
-				// Else x comes and goes, and the other one would never be filled.
-				preempted = y
+		case !rivalFirst && joined:
+			// A flapping candidate preempts nothing, or the rival's resync would never end.
+			if !rival.inW && candidate.away.backoffNs < backoffOtherMaxNs {
+				preempted = rival
 			}
 			return false, preempted
 		}
@@ -81,59 +82,60 @@ func (r *forcedResync) mayResync(x *disk, l disks, joining joins, v *raid.Volume
 
 // lose counts the rows whose block was marked as lost on a resyncing disk, and returns how many
 // more rows that makes. Other disks may lack blocks of the same rows.
-func (r *forcedResync) lose(j *join, n int) (more uint64) {
-	j.lost.rows += uint64(n)
-	if r.short && j.lost.rows > r.lostRows {
-		more = j.lost.rows - r.lostRows
-		r.lostRows = j.lost.rows
+func (r *forcedResync) lose(resync *join, rows int) (more uint64) {
+	resync.lost.rows += uint64(rows)
+	if r.short && resync.lost.rows > r.lostRows {
+		more = resync.lost.rows - r.lostRows
+		r.lostRows = resync.lost.rows
 	}
 	return more
 }
 
 // filled notes that a disk is resynced. It reports whether lost rows have to be counted, which is
 // possible only when all disks are in sync.
-func (r *forcedResync) filled(j *join, v *raid.Volume) (count bool) {
-	r.recount = r.recount || (j != nil && j.lost.rows > 0)
+func (r *forcedResync) filled(resync *join, v *raid.Volume) (count bool) {
+	r.recount = r.recount || (resync != nil && resync.lost.rows > 0)
 	count = r.recount && len(v.InSync()) == len(v.Members)
 	r.recount = r.recount && !count
 	return count
 }
 
-// sourceless reports whether an extent has too few in-sync disks to rebuild a block of x. In a
-// short volume there will be no more of them, so what x lacks is lost.
-func (m *shardMap) sourceless(ext uint32, x *disk) bool {
-	n := 0
-	for _, y := range m.extent(ext) {
-		if y != x && y.inSync {
-			n++
+// sourceless reports whether an extent has too few in-sync disks to rebuild a block of target.
+// In a short volume there will be no more of them, so what target lacks is lost.
+func (m *shardMap) sourceless(ext uint32, target *disk) bool {
+	sources := 0
+	for _, other := range m.extent(ext) {
+		if other != target && other.inSync {
+			sources++
 		}
 	}
-	return n < m.geo.Layout.K
+	return sources < m.geo.Layout.K
 }
 
 // keepsOld reports whether a stale disk keeps its blocks of a region, because the operator prefers
 // old data to errors. A parity is useless then, because it does not match data that has changed
 // since.
-func (c *fillJob) keepsOld(v *raid.Volume, g *raid.Geometry) bool {
-	role, _ := g.Held(c.x.id, c.key)
+func (c *fillJob) keepsOld(v *raid.Volume, geo *raid.Geometry) bool {
+	role, _ := geo.Held(c.x.id, c.key)
 	return v.OldData && c.join.stale != 0 && v.Layout.ReadableAlone(role)
 }
 
 // keepOld leaves a joining disk its blocks, and marks every parity of their rows as lost. Parities
 // belong to newer data, so a block rebuilt with them would be neither old nor new.
-func (o *Owner) keepOld(c *fillJob) {
-	j, blocks := c.join, slices.DeleteFunc(slices.Clone(c.blocks()), func(no uint32) bool { return !c.lacks(no) })
-	o.copied(c)
+func (o *Owner) keepOld(job *fillJob) {
+	resync := job.join
+	blocks := slices.DeleteFunc(slices.Clone(job.blocks()), func(no uint32) bool { return !job.lacks(no) })
+	o.copied(job)
 	if o.v.Layout.K == 1 {
 		return
 	}
 	for role := o.v.Layout.K; role < o.v.Layout.Width(); role++ {
-		if y := o.shards.disk(raid.RowKey{Extent: c.key.Extent, Block: c.first}, role); y.inSync {
-			j.parities.marking++
-			o.startCopy(&fillJob{kind: jobMarkLost, x: y, join: j, key: c.key, first: c.first, count: c.count,
-				only: blocks, damage: damage{why: "its data is out of date"}})
+		if parity := o.shards.disk(raid.RowKey{Extent: job.key.Extent, Block: job.first}, role); parity.inSync {
+			resync.parities.marking++
+			o.startCopy(&fillJob{kind: jobMarkLost, x: parity, join: resync, key: job.key, first: job.first,
+				count: job.count, only: blocks, damage: damage{why: "its data is out of date"}})
 		} else {
-			j.parities.note(y, c.key.Extent, blocks)
+			resync.parities.note(parity, job.key.Extent, blocks)
 		}
 	}
 }
@@ -147,12 +149,12 @@ type outdatedParities struct {
 }
 
 // note adds rows whose parities on a stale disk do not match the old data that is kept.
-func (p *outdatedParities) note(y *disk, extent uint32, blocks []uint32) {
-	if p.stale[y] == nil {
-		p.stale[y] = &rowSet{}
+func (p *outdatedParities) note(parity *disk, extent uint32, blocks []uint32) {
+	if p.stale[parity] == nil {
+		p.stale[parity] = &rowSet{}
 	}
 	for _, no := range blocks {
-		p.stale[y].add(raid.RowKey{Extent: extent, Block: no})
+		p.stale[parity].add(raid.RowKey{Extent: extent, Block: no})
 	}
 }
 
@@ -160,11 +162,11 @@ func (p *outdatedParities) note(y *disk, extent uint32, blocks []uint32) {
 // no write. It is called when the old data is in sync, or when the owner ends and cannot know that.
 // Until then, such a disk may still save the current data.
 func (p *outdatedParities) discardStale() {
-	for y, rows := range p.stale {
-		y.outdated.addAll(rows)
-		if y.away.missed != nil {
-			y.away.missed.rows.addAll(rows)
-			y.away.limitMissed()
+	for parity, rows := range p.stale {
+		parity.outdated.addAll(rows)
+		if parity.away.missed != nil {
+			parity.away.missed.rows.addAll(rows)
+			parity.away.limitMissed()
 		}
 	}
 }
