@@ -1,10 +1,9 @@
 // Protection from deletion, and the trash that keeps deleted volumes for a period.
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
-import { el } from "./dom.js";
 import { bytes, clade, moment } from "./format.js";
 import { nameOf, of } from "./volume_actions.js";
-import { action, actionsColumn, card, clipped, facts, healthBadge, quiet, table, volumeLink } from "./widgets.js";
+import { action, actionsColumn, card, clipped, facts, quiet, table, volumeHeader, volumeLink } from "./widgets.js";
 
 /**
  * periodText writes a period exactly, in the largest unit that divides it.
@@ -121,15 +120,9 @@ export function trashCard(s) {
  * @param {Volume} v
  */
 export const trashedSummary = (v) =>
-  el(
-    "section",
-    { id: "volume", "data-volume": v.address },
-    el(
-      "div",
-      { class: "head" },
-      el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), healthBadge(v)),
-      el("div", { class: "tools" }, trashActions(v)),
-    ),
+  volumeHeader(
+    v,
+    trashActions(v),
     facts([
       ["In the trash until", keptUntil(v), "caution"],
       ["Previous name", clipped(v.trash.name)],

@@ -25,10 +25,10 @@ import {
   command,
   facts,
   groupLink,
-  healthBadge,
   none,
   quiet,
   table,
+  volumeHeader,
   volumeLinks,
 } from "./widgets.js";
 
@@ -53,31 +53,23 @@ export function volumePage(s, which) {
   );
   if (v.trash) return [trashedSummary(v), findings, inProgress(s, v), disks(s, v)];
   return [
-    el(
-      "section",
-      { id: "volume", "data-volume": v.address },
-      el(
-        "div",
-        { class: "head" },
-        el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), healthBadge(v)),
-        el(
-          "div",
-          { class: "tools" },
-          action("Grow", () => change.grow(v)),
-          action("Limit", () => change.limit(v)),
-          action("Layout", () => change.changeLayout(v)),
-          action("Strict", () => change.toggleStrict(v)),
-          action("Scrub", () => change.scrub(v)),
-          classesMatter(s) && action("Class", () => migrateToClass(s, v)),
-          s.racks && action("Failure domain", () => changeDomain(v)),
-          action("Clone", () => clone(s, v)),
-          replicateButton(s, v),
-          action("Rename", () => change.rename(v)),
-          action("Hand off", () => change.handOff(s, v)),
-          action(v.protected ? "Unprotect" : "Protect", () => toggleProtection(v)),
-          action("Delete", () => change.deleteVolume(v), "plain danger"),
-        ),
-      ),
+    volumeHeader(
+      v,
+      [
+        action("Grow", () => change.grow(v)),
+        action("Limit", () => change.limit(v)),
+        action("Layout", () => change.changeLayout(v)),
+        action("Strict", () => change.toggleStrict(v)),
+        action("Scrub", () => change.scrub(v)),
+        classesMatter(s) && action("Class", () => migrateToClass(s, v)),
+        s.racks && action("Failure domain", () => changeDomain(v)),
+        action("Clone", () => clone(s, v)),
+        replicateButton(s, v),
+        action("Rename", () => change.rename(v)),
+        action("Hand off", () => change.handOff(s, v)),
+        action(v.protected ? "Unprotect" : "Protect", () => toggleProtection(v)),
+        action("Delete", () => change.deleteVolume(v), "plain danger"),
+      ],
       summary(s, v),
       labels.length > 0 && el("p", { id: "labels", class: "quiet note" }, `Labels: ${labels.join(", ")}`),
       v.limit?.iops > 0 &&

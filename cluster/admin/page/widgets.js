@@ -104,6 +104,23 @@ export const card = (id, title, tools, ...content) =>
   );
 
 /**
+ * volumeHeader is the first section of a volume's page.
+ * @param {Volume} v @param {Content} tools @param {...Content} content
+ */
+export const volumeHeader = (v, tools, ...content) =>
+  el(
+    "section",
+    { id: "volume", "data-volume": v.address },
+    el(
+      "div",
+      { class: "head" },
+      el("h1", {}, el("span", { class: "title" }, v.name), quiet(v.address), healthBadge(v)),
+      el("div", { class: "tools" }, tools),
+    ),
+    content,
+  );
+
+/**
  * facts shows labelled values. Each entry is [label, value, class].
  * @param {(false | Content[])[]} entries
  */
