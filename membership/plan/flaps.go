@@ -44,6 +44,7 @@ type linkRecord struct {
 	losses   int // NodeHealth.CarrierLosses as last seen; negative: not seen yet
 	failures int
 	failedNs int64 // when a link was last seen to be down
+	darkNs   int64 // when a link was last seen without a carrier
 	untilNs  int64 // the end of the hold
 }
 
@@ -73,6 +74,13 @@ func (r *linkRecord) fail(nowNs int64) {
 	r.untilNs = nowNs + backoff.New[int64](linkHoldMinNs, linkHoldMaxNs).After(r.failures-1)
 }
 
+// fallBehind notes that other nodes have more working links. When a switch returns, that happens to
+// the node whose carrier comes back last, and is no new failure.
+func (r *linkRecord) fallBehind(nowNs int64) {
+	r.failedNs = max(r.failedNs, r.darkNs)
+	r.fail(nowNs)
+}
+
 // follow starts and extends holds. A node counts its own carrier losses, because it sends no
 // heartbeats meanwhile if the cluster network shares the cable. A link that fails with its carrier
 // up goes on hold when it costs the node a volume (betterSAN).
@@ -91,8 +99,14 @@ func (all *linkRecords) follow(s *membership.State, h *Health, nowNs int64) {
 		lost := r.losses >= 0 && nh.CarrierLosses > r.losses
 		r.losses = nh.CarrierLosses
 		watched := nowNs < r.untilNs && alive(n, nh, nowNs) && settled(nh, nowNs)
-		if lost || (watched && outdone(s, h, n, nowNs)) {
+		switch {
+		case lost:
 			r.fail(nowNs)
+		case watched && outdone(s, h, n, nowNs):
+			r.fallBehind(nowNs)
+		}
+		if slices.ContainsFunc(nh.Paths, func(p PathHealth) bool { return !p.Carrier }) {
+			r.darkNs = nowNs
 		}
 	}
 }

@@ -255,7 +255,7 @@ func (p *Planner) betterSAN(s *membership.State, h *Health, v *membership.Volume
 		return nil, ""
 	}
 	if oh != nil && len(oh.Paths) > 0 && settled(oh, nowNs) { // a new process has yet to hear the SAN
-		p.links.of(o.ID).fail(nowNs)
+		p.links.of(o.ID).fallBehind(nowNs)
 	}
 	return n, "that node has more working SAN paths"
 }
