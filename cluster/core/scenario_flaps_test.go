@@ -7,6 +7,7 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/core/front"
+	"clade/cluster/core/report"
 	"clade/membership"
 )
 
@@ -98,5 +99,37 @@ func TestANodeWithAFlappingCableGetsNoVolumesBack(t *testing.T) {
 	l.pass(40 * second)
 	if owns() != 1 {
 		t.Errorf("after its hold, it has %d volumes", owns())
+	}
+}
+
+func TestStatusSuspectsTheSwitchIfLinksOfSeveralNodesFail(t *testing.T) {
+	l := runningLab(t, 3)
+	l.create(1, 2, 1)
+	l.pass(8 * second)
+	flap := func(boxes []*box) report.Finding {
+		t.Helper()
+		for _, plugged := range []bool{false, true} {
+			for _, b := range boxes {
+				b.plug(plugged)
+			}
+			l.pass(3 * second)
+		}
+		// Findings merges the notices as for an alert.
+		holds := slices.DeleteFunc(report.Findings(l.boxes[0].status().Notices), func(f report.Finding) bool {
+			return !strings.Contains(f.What, "no volumes back")
+		})
+		if len(holds) != 1 {
+			t.Fatalf("want one finding about holds: %+v", holds)
+		}
+		return holds[0]
+	}
+	if f := flap(l.boxes[:1]); !strings.HasPrefix(f.Do, "check its cable") {
+		t.Errorf("one node: %+v", f)
+	}
+	f := flap(l.boxes)
+	for _, want := range []string{"check the switch", "n1 (2 failures, ", "n2 (1 failure, ", "n3 (1 failure, "} {
+		if !strings.Contains(f.What+f.Do, want) {
+			t.Errorf("all nodes: want %q: %s; %s", want, f.What, f.Do)
+		}
 	}
 }

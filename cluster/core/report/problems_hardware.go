@@ -7,6 +7,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
@@ -75,13 +76,20 @@ const flapsToAlert = 3
 // linkHoldNotices reports the nodes that the leader keeps volumes from, because a SAN link failed.
 func (w *View) linkHoldNotices(out *Status) {
 	leader := w.heard(w.Leader)
-	if leader == nil {
+	if leader == nil || len(out.Nodes) == 1 {
 		return
 	}
-	for _, hold := range leader.Said.LinkHolds {
-		i := slices.IndexFunc(out.Nodes, func(x NodeStatus) bool { return x.ID == hold.Node })
-		if i < 0 || out.Nodes[i].State != "up" || hold.LeftNs <= 0 || len(out.Nodes) == 1 {
-			continue
+	holds := matching(leader.Said.LinkHolds, func(hold plan.LinkHold) bool {
+		x := out.Node(hold.Node)
+		return x != nil && x.State == "up" && hold.LeftNs > 0
+	})
+	for _, hold := range holds {
+		x := out.Node(hold.Node)
+		do := "check its cable, its network card and its switch port. To move a volume there earlier: " +
+			refusal.Command("handoff", "VOLUME", x.Name)
+		if len(holds) > 1 {
+			do = "check the switch first, as links of several nodes have failed; then the cables and network " +
+				"cards. To move a volume earlier: " + refusal.Command("handoff", "VOLUME", "NODE")
 		}
 		say, failed := out.inform, "has failed"
 		if hold.Failures > 1 {
@@ -90,11 +98,11 @@ func (w *View) linkHoldNotices(out *Status) {
 		if hold.Failures >= flapsToAlert {
 			say = out.notice
 		}
-		x := &out.Nodes[i]
-		say(nodeKey(x)+"-link-hold", "check its cable, its network card and its switch port. To move a volume "+
-			"there earlier: "+refusal.Command("handoff", "VOLUME", x.Name),
-			"a SAN link of node %s %s. The node gets no volumes back until the link has worked for another %s",
-			x.Name, failed, waitText(hold.LeftNs))
+		left := waitText(hold.LeftNs)
+		say(nodeKey(x)+"-link-hold", do, "a SAN link of node %s %s. The node gets no volumes back, except in a "+
+			"failover, until the link has worked for another %s", x.Name, failed, left).
+			among("nodes get no volumes back yet, except in a failover, because their SAN links have failed",
+				fmt.Sprintf("%s (%s, %s left)", x.Name, count(uint64(hold.Failures), "failure"), left))
 	}
 }
 
