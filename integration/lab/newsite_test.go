@@ -98,7 +98,7 @@ func TestANewSitePassesThePage(t *testing.T) {
 	s.expect(steps("Speed")[0], "MB/s")
 
 	handoffs := steps("Hand off to each node")
-	s.probesAnswered(s.during(handoffs[0], func() { s.on(handoffs[1]) }))
+	s.probesAnswered(s.during(handoffs[0], func() { s.expect(handoffs[1], "hosts may wait longer") }))
 
 	cable := steps("Pull a cable")
 	s.probesAnswered(s.during(cable[0], func() { must(t, l.FlapSAN("n1", time.Second)) }))

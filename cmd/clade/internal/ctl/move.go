@@ -25,7 +25,8 @@ func NewHandoffCommand() *cobra.Command {
 		Use:   "handoff VOLUME NODE",
 		Short: "Hand off a volume to another node",
 		Long: `Hand off a volume to another node, and wait until that node serves it. No data is
-copied. Hosts see a pause of less than 0.15 s.`,
+copied. Hosts usually pause for less than 0.15 s. AoE hosts can wait up to 2 s longer
+if the node's network card applies MAC filters late. The printed time excludes that.`,
 		Example: "  clade handoff e7.1 n2",
 		Args:    cli.ExactArgs(2),
 		RunE: about(env, findVolume, func(cmd *cobra.Command, args []string, _ *report.LocalStatus,
@@ -45,7 +46,7 @@ copied. Hosts see a pause of less than 0.15 s.`,
 				return err
 			}
 			return env.out.print(cmd, out, func(w io.Writer) {
-				fmt.Fprintf(w, "%s is served by %s (this took %s)\n", named(v), n.Name,
+				fmt.Fprintf(w, "%s is served by %s (the cluster took %s; hosts may wait longer)\n", named(v), n.Name,
 					time.Since(began).Round(time.Millisecond))
 			})
 		}),
