@@ -8,7 +8,7 @@ import (
 	"clade/cluster/core/report"
 )
 
-// collectSmart returns the SMART data of the disks that work.
+// collectSmart returns the SMART data and the stall counts of the disks that work.
 func collectSmart(s *report.Status) (out []prometheus.Metric) {
 	for i := range s.Disks {
 		d := &s.Disks[i]
@@ -19,6 +19,8 @@ func collectSmart(s *report.Status) (out []prometheus.Metric) {
 		unknown := d.Smart == nil || d.Smart.Error != ""
 		out = append(out, gauge("clade_disk_smart_unknown", "1 while the SMART health of a disk's drive is unknown.",
 			b2f(unknown), labels...))
+		out = append(out, gauge("clade_disk_stalls", "Stalls of a disk within 24 hours, since its node opened it.",
+			float64(d.Stalls), labels...))
 		if unknown {
 			continue
 		}

@@ -21,3 +21,11 @@ func TestUnknownSmartHealthHasAMetric(t *testing.T) {
 		}
 	}
 }
+
+func TestStallsHaveAMetric(t *testing.T) {
+	metrics := collectSmart(&report.Status{Disks: []report.DiskStatus{{ID: 1, State: "ok", Stalls: 3}}})
+	second := prometheus.CollectorFunc(func(out chan<- prometheus.Metric) { out <- metrics[1] })
+	if testutil.CollectAndCount(second, "clade_disk_stalls") != 1 || testutil.ToFloat64(second) != 3 {
+		t.Errorf("%s is %v, want 3", metrics[1].Desc(), testutil.ToFloat64(second))
+	}
+}

@@ -95,10 +95,19 @@ const spaceColumns = [
   size("Free", "free_mib"),
 ];
 
+/** @type {Column<Disk>} */
+const stallsColumn = {
+  title: "Stalls in 24 h",
+  look: "number wide",
+  sort: (d) => d.stalls ?? 0,
+  cell: (d) => (d.stalls ? el("span", { class: "warn" }, whole(d.stalls)) : none()),
+};
+
 /** @param {Status} s @returns {Column<Disk>[]} */
 const hardwareColumns = (s) => [
   ...(s.disks.some((d) => d.serial || d.model) ? [driveColumn] : []),
   ...(s.disks.some((d) => d.smart) ? [smartColumn] : []),
+  ...(s.disks.some((d) => d.stalls) ? [stallsColumn] : []),
   {
     title: "Latency",
     look: "number wide",

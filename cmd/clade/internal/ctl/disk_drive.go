@@ -21,6 +21,9 @@ func printDrive(line fieldPrinter, d *report.DiskStatus) {
 			line(field[0], "%s", field[1])
 		}
 	}
+	if d.Stalls > 0 {
+		line("stalls", "%d within 24 hours", d.Stalls)
+	}
 	if d.Smart != nil && d.Smart.Error != "" {
 		line("SMART error", "%s", d.Smart.Error)
 	}
