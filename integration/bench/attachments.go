@@ -160,8 +160,12 @@ func (h idleHost) connect(ctx context.Context) ([]*nvmehost.Host, error) {
 	if err != nil {
 		return nil, err
 	}
-	opt := nvmehost.Options{NQN: h.NQN, Key: key}
-	found, err := nvmehost.Discover(ctx, opt, h.Node)
+	return connectToAll(ctx, nvmehost.Options{NQN: h.NQN, Key: key}, h.Node)
+}
+
+// connectToAll connects a host to all volumes that are attached to it.
+func connectToAll(ctx context.Context, opt nvmehost.Options, node netip.AddrPort) ([]*nvmehost.Host, error) {
+	found, err := nvmehost.Discover(ctx, opt, node)
 	if err != nil {
 		return nil, err
 	}

@@ -115,9 +115,6 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	if slices.Equal(args, []string{holdCommand}) {
 		return holdAttachments(ctx, os.Stdin)
 	}
-	if slices.Equal(args, []string{quietHostsCommand}) {
-		return serveQuietHosts(ctx, os.Stdin, stdout)
-	}
 	name := "targets"
 	if len(args) > 0 && benchmarks[args[0]] != nil {
 		name, args = args[0], args[1:]

@@ -7,20 +7,25 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/daemon/offload"
 	"clade/integration/lab"
+	"clade/integration/lab/outside"
 )
 
 // Each volume has a host of its own with one request in flight, and has shards on all disks.
 var quietBenchmark = benchmark{title: "Many quiet volumes on many disks", each: 4 * time.Second, rounds: 4,
-	rows: []string{rowWide, rowNarrow, rowHardDisks, rowThin, rowThousand}, defaultRows: []string{rowWide},
-	measure: (*bencher).compareQuiet, goals: quietGoals, baseline: baselineRequired}
+	rows:        []string{rowWide, rowNarrow, rowHardDisks, rowThin, rowWideAoE, rowOffloading, rowThousand, rowReaders},
+	defaultRows: []string{rowWide}, measure: (*bencher).compareQuiet, goals: quietGoals, baseline: baselineRequired}
 
 const (
-	rowWide      = "96 volumes on 24 disks"
-	rowNarrow    = "96 volumes on 3 disks"
-	rowHardDisks = "48 volumes on 12 hard disks"
-	rowThin      = "96 thin volumes"
-	rowThousand  = "1000 volumes"
+	rowWide       = "96 volumes on 24 disks"
+	rowNarrow     = "96 volumes on 3 disks"
+	rowHardDisks  = "48 volumes on 12 hard disks"
+	rowThin       = "96 thin volumes"
+	rowWideAoE    = "96 volumes over AoE"
+	rowOffloading = "96 volumes, offloading"
+	rowThousand   = "1000 volumes"
+	rowReaders    = "24 readers"
 
 	figGroupsBefore = "journal writes per write, before"
 	figGroups       = "journal writes per write"
@@ -45,6 +50,7 @@ var (
 	loadRareMix     = quietLoad{Title: "the mix, 4 a second"}.mix(4)
 	loadFullWrites  = quietLoad{Title: "4 KiB writes, unlimited", Bytes: 4 << 10}
 	loadQuietWrites = quietLoad{Title: "two writes a second", Bytes: 4 << 10, PerSecond: 2}
+	loadFullReads   = quietLoad{Title: "4 KiB reads, unlimited", Bytes: 4 << 10, ReadPercent: 100}
 	allQuietLoads   = []quietLoad{loadCommits, loadFullMix, loadFullWrites, loadLightMix, loadQuietWrites}
 )
 
@@ -55,9 +61,11 @@ func (l quietLoad) mix(perSecond float64) quietLoad {
 }
 
 type quietCase struct {
-	volumes, disksEach int
-	thin, hardDisks    bool
-	loads              []quietLoad
+	volumes, disksEach   int
+	volumeBytes          uint64 // if set, the volumes are filled, and exceed the caches
+	thin, hardDisks, aoe bool
+	loop                 outside.Loop
+	loads                []quietLoad
 }
 
 var quietCases = map[string]quietCase{
@@ -65,7 +73,11 @@ var quietCases = map[string]quietCase{
 	rowNarrow:    {volumes: 96, disksEach: 1, loads: []quietLoad{loadCommits}},
 	rowHardDisks: {volumes: 48, disksEach: 4, hardDisks: true, loads: []quietLoad{loadRareMix}},
 	rowThin:      {volumes: 96, disksEach: 8, thin: true, loads: []quietLoad{loadCommits, loadQuietWrites}},
-	rowThousand:  {volumes: 1000, disksEach: 2, loads: []quietLoad{loadQuietWrites}},
+	rowWideAoE:   {volumes: 96, disksEach: 8, aoe: true, loads: []quietLoad{loadCommits, loadFullMix}},
+	rowOffloading: {volumes: 96, disksEach: 8, loads: []quietLoad{loadCommits, loadFullMix},
+		loop: outside.Loop{Offload: offload.AsIfIdle, Slowdown: 10}},
+	rowReaders:  {volumes: 24, disksEach: 1, volumeBytes: 32 * mib, loads: []quietLoad{loadFullReads}},
+	rowThousand: {volumes: 1000, disksEach: 2, loads: []quietLoad{loadQuietWrites}},
 }
 
 func quietGoals(r *record) []goal {
@@ -93,9 +105,12 @@ func (b *bencher) compareQuietRow(ctx context.Context, row string) error {
 	c := quietCases[row]
 	var sides []*quietHosts // before, and now
 	for _, binary := range []string{b.against, b.binary} {
-		spec := lab.Spec{NoSAN: true, Slots: 1, SizeBytes: idleVolumeBytes, Disks: c.disksEach, DiskBytes: 8 << 30,
+		spec := lab.Spec{NoSAN: !c.aoe, Slots: 1, SizeBytes: idleVolumeBytes, Disks: c.disksEach, DiskBytes: 8 << 30,
 			Binary: binary}
-		spec.HardDisks = c.hardDisks
+		spec.HardDisks, spec.Loop = c.hardDisks, c.loop
+		if c.volumeBytes > 0 {
+			spec.CacheBytes = filledCacheBytes
+		}
 		s, err := b.startLab(ctx, row, spec)
 		if err != nil {
 			return err
@@ -123,20 +138,20 @@ func (b *bencher) measureQuietPair(ctx context.Context, row string, l quietLoad,
 	results := map[*quietHosts]quietResult{}
 	for _, h := range byTurns(round, before, now) {
 		groups, seconds := h.site.journalWrites(ctx), cpuTime(h.site.pids)
-		r, err := h.run(l)
+		r, err := h.run(ctx, l)
 		if err != nil {
 			return fmt.Errorf("%s: %s: %w", row, l.Title, err)
 		}
-		r.cpuSeconds = (cpuTime(h.site.pids) - seconds) / r.Requests
-		r.groups = (h.site.journalWrites(ctx) - groups) / r.Writes
+		r.cpuSeconds = (cpuTime(h.site.pids) - seconds) / r.requests
+		r.groups = (h.site.journalWrites(ctx) - groups) / r.writes
 		results[h] = r
-		b.tell("%-32s %8s requests, %.1f journal writes per write", l.Title, number(r.Requests), r.groups)
+		b.tell("%-32s %8s requests, %.1f journal writes per write", l.Title, number(r.requests), r.groups)
 		h.site.awaitWriteback(ctx)
 	}
 	if l.PerSecond == 0 || l.Commits {
-		b.add(row, l.Title, figRateRatio, results[now].Requests/results[before].Requests)
+		b.add(row, l.Title, figRateRatio, results[now].requests/results[before].requests)
 	}
-	b.add(row, l.Title, figLatencyRatio, results[now].MedianNs/results[before].MedianNs)
+	b.add(row, l.Title, figLatencyRatio, results[now].medianNs/results[before].medianNs)
 	if !l.Commits { // its counts omit the other volumes
 		b.add(row, l.Title, figCPURatio, results[now].cpuSeconds/results[before].cpuSeconds)
 		b.add(row, l.Title, figGroupsBefore, results[before].groups)

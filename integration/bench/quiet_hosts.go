@@ -1,97 +1,133 @@
 package main
 
 import (
+	"bytes"
 	"context"
-	"encoding/json"
-	"errors"
 	"fmt"
-	"io"
 	"math/rand/v2"
-	"os"
-	"os/exec"
 	"sync"
-	"syscall"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
+	"clade/aoe/initiator"
 	"clade/aoe/initiator/bench"
+	"clade/cluster/api"
 	"clade/cluster/host/nvmehost"
 	"clade/cluster/poll"
 )
 
-// quietHostsCommand runs the hosts of the benchmark "quiet" in a child process, in the namespace of
-// the lab's initiator. It reads an idleHost, and then answers each quietLoad with a quietResult.
-const quietHostsCommand = "quiet-hosts"
+// quietExtentBytes is so small that a small volume spans all disks, as a large one does.
+const quietExtentBytes = 4 * mib
 
+// quietHosts has one host for each volume of a site.
 type quietHosts struct {
-	site    *site
-	loads   *json.Encoder
-	results *json.Decoder
+	site        *site
+	volumes     []quietVolume
+	volumeBytes uint64
+}
+
+// A quietVolume is a host's connection to a volume, over either protocol.
+type quietVolume interface {
+	Read(ctx context.Context, offset uint64, p []byte) error
+	Write(ctx context.Context, offset uint64, p []byte) error
+}
+
+type aoeVolume struct{ *initiator.Client }
+
+func (v aoeVolume) Read(ctx context.Context, offset uint64, p []byte) error {
+	return v.ReadAt(ctx, p, int64(offset))
+}
+
+func (v aoeVolume) Write(ctx context.Context, offset uint64, p []byte) error {
+	return v.WriteAt(ctx, p, int64(offset))
 }
 
 type quietResult struct {
-	Requests, Writes, MedianNs float64
+	requests, writes, medianNs float64
 
 	cpuSeconds float64 // of the nodes, for each request
 	groups     float64 // journal writes for each write
 }
 
-// startQuietHosts creates the volumes of a case, and connects to them.
+// startQuietHosts creates the volumes of a case. It stays connected to them until ctx ends.
 func (b *bencher) startQuietHosts(ctx context.Context, s *site, c quietCase) (*quietHosts, error) {
-	opt, err := s.lab.AddNVMeHost(ctx, "quiet")
+	m, err := b.newManyVolumes(s)
 	if err != nil {
 		return nil, err
 	}
 	// Each extent takes one disk of each node.
-	create := []string{"volume", "create", "--attach", "quiet", "--layout", "2+1", "--extent", "4MiB",
-		"--size", fmt.Sprint(4*c.disksEach, "MiB"), fmt.Sprint("--thin=", c.thin)}
-	for i := range c.volumes {
-		if err := s.operate(ctx, append(create, fmt.Sprint("quiet", i))...); err != nil {
+	spec := api.VolumeSpec{Layout: "2+1", Thin: c.thin, ExtentBytes: quietExtentBytes,
+		SizeBytes: max(c.volumeBytes, uint64(c.disksEach)*quietExtentBytes), NoWait: true}
+	h := &quietHosts{site: s, volumeBytes: spec.SizeBytes}
+	var host nvmehost.Options
+	if !c.aoe {
+		spec.Hosts = []string{"quiet"}
+		if host, err = s.lab.AddNVMeHost(ctx, "quiet"); err != nil {
 			return nil, err
 		}
 	}
-	cmd := exec.CommandContext(ctx, "ip", "netns", "exec", s.netns, os.Args[0], quietHostsCommand)
-	cmd.Stderr = b.log
-	cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
-	in, inErr := cmd.StdinPipe()
-	out, outErr := cmd.StdoutPipe()
-	if err := errors.Join(inErr, outErr, cmd.Start()); err != nil {
+	if err := m.createUpTo(ctx, 1+c.volumes, spec); err != nil {
 		return nil, err
 	}
-	context.AfterFunc(ctx, func() { _ = cmd.Wait() }) // it is killed
-	h := &quietHosts{s, json.NewEncoder(in), json.NewDecoder(out)}
-	if err := h.loads.Encode(idleHost{opt.NQN, opt.Key.Reveal(), s.lab.NVMeAddrs()[0]}); err != nil {
+	if c.aoe {
+		err = h.connectAoE(ctx, c.volumes)
+	} else {
+		err = h.connectNVMe(ctx, host)
+	}
+	if err == nil && c.volumeBytes > 0 {
+		err = h.fill(ctx)
+	}
+	if err != nil {
 		return nil, err
 	}
-	_, err = h.run(quietLoad{Bytes: 256 << 10, PerSecond: 4, For: b.warmUp + time.Second})
+	_, err = h.run(ctx, quietLoad{Bytes: 256 << 10, PerSecond: 400 / float64(c.volumes), For: b.warmUp + time.Second})
 	return h, err
 }
 
-func (h *quietHosts) run(l quietLoad) (r quietResult, err error) {
-	if err = h.loads.Encode(l); err == nil {
-		err = h.results.Decode(&r)
-	}
-	return r, err
-}
-
-func serveQuietHosts(ctx context.Context, input io.Reader, output io.Writer) error {
-	requests := json.NewDecoder(input)
-	var h idleHost
-	if err := requests.Decode(&h); err != nil {
-		return err
-	}
-	volumes, err := h.connect(ctx)
-	for err == nil {
-		var l quietLoad
-		if err = requests.Decode(&l); err == nil {
-			err = l.run(ctx, volumes, output)
+func (h *quietHosts) fill(ctx context.Context) error {
+	data := bytes.Repeat([]byte{1}, mib)
+	for _, v := range h.volumes {
+		for offset := uint64(0); offset < h.volumeBytes; offset += mib {
+			if err := v.Write(ctx, offset, data); err != nil {
+				return err
+			}
 		}
 	}
-	return err
+	return nil
 }
 
-func (l quietLoad) run(ctx context.Context, volumes []*nvmehost.Host, output io.Writer) error {
+// connectAoE skips slot 1, which has the lab's own volume.
+func (h *quietHosts) connectAoE(ctx context.Context, count int) error {
+	l := h.site.lab
+	host, err := l.OpenHost()
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = host.Close() }) // the measurement is over
+	for i := range count {
+		client, err := host.NewClient(initiator.Config{MAC: host.MAC(), Shelf: l.Spec.Shelf, Slot: uint8(2 + i)})
+		if err != nil {
+			return err
+		}
+		h.volumes = append(h.volumes, aoeVolume{client})
+	}
+	return nil
+}
+
+func (h *quietHosts) connectNVMe(ctx context.Context, host nvmehost.Options) error {
+	volumes, err := connectToAll(ctx, host, h.site.lab.NVMeAddrs()[0])
+	if err != nil {
+		return fmt.Errorf("%s: %w", h.site.row, err)
+	}
+	for _, v := range volumes {
+		context.AfterFunc(ctx, v.Close)
+		h.volumes = append(h.volumes, v)
+	}
+	return nil
+}
+
+func (h *quietHosts) run(ctx context.Context, l quietLoad) (quietResult, error) {
 	var (
 		mu        sync.Mutex
 		latencies bench.Histogram
@@ -103,29 +139,28 @@ func (l quietLoad) run(ctx context.Context, volumes []*nvmehost.Host, output io.
 		defer mu.Unlock()
 		latencies.Add(int64(took))
 		if wrote {
-			result.Writes++
+			result.writes++
 		}
 	}
 	until := time.Now().Add(l.For)
-	for i, volume := range volumes {
+	for i, volume := range h.volumes {
 		own, done := l, count
 		if l.Commits && i == 0 {
 			own = quietLoad{Bytes: 8 << 10, Commits: true}
 		} else if l.Commits {
 			own.Commits, done = false, func(time.Duration, bool) {}
 		}
-		hosts.Go(func() error { return own.runOn(ctx, volume, until, done) })
+		hosts.Go(func() error { return own.runOn(ctx, volume, h.volumeBytes, until, done) })
 	}
-	if err := hosts.Wait(); err != nil {
-		return err
-	}
-	result.Requests, result.MedianNs = float64(latencies.Count()), float64(latencies.QuantileNs(0.5))
-	return json.NewEncoder(output).Encode(result)
+	err := hosts.Wait()
+	result.requests, result.medianNs = float64(latencies.Count()), float64(latencies.QuantileNs(0.5))
+	return result, err
 }
 
-func (l quietLoad) runOn(ctx context.Context, v *nvmehost.Host, until time.Time, done func(time.Duration, bool)) error {
+func (l quietLoad) runOn(ctx context.Context, v quietVolume, volumeBytes uint64, until time.Time,
+	done func(took time.Duration, wrote bool)) error {
 	data := make([]byte, l.Bytes)
-	places := v.Bytes() / uint64(l.Bytes)
+	places := volumeBytes / uint64(l.Bytes)
 	for n := uint64(0); ; n++ {
 		if l.PerSecond > 0 { // random pauses, so that the volumes do not act in step
 			pause := time.Duration(2 * rand.Float64() / l.PerSecond * float64(time.Second))

@@ -93,6 +93,11 @@ func (b *bencher) measureVolumeCounts(ctx context.Context) error {
 
 // growTo adds shelves and volumes, and waits until all are healthy.
 func (m *manyVolumes) growTo(ctx context.Context, count int) error {
+	return m.createUpTo(ctx, count, api.VolumeSpec{SizeBytes: idleVolumeBytes, Thin: true, Layout: "2+1", NoWait: true})
+}
+
+// createUpTo adds volumes like spec until there are count, and waits until their owners are spread.
+func (m *manyVolumes) createUpTo(ctx context.Context, count int, spec api.VolumeSpec) error {
 	ctx, cancel := context.WithTimeout(ctx, stepMax)
 	defer cancel()
 	var shelves errgroup.Group
@@ -108,8 +113,9 @@ func (m *manyVolumes) growTo(ctx context.Context, count int) error {
 	for i := m.lab.Spec.Slots + 1; i <= count; i++ {
 		creating.Go(func() error {
 			slot := int(membership.SlotOn(i/slotsPerShelf, uint8(i%slotsPerShelf)))
-			_, err := m.nodes[0].CreateVolume(creatingCtx, api.VolumeSpec{Name: fmt.Sprint("idle", i), Slot: &slot,
-				SizeBytes: idleVolumeBytes, Thin: true, Layout: "2+1", NoWait: true})
+			spec := spec
+			spec.Name, spec.Slot = fmt.Sprint("volume", i), &slot
+			_, err := m.nodes[0].CreateVolume(creatingCtx, spec)
 			return err
 		})
 	}
