@@ -96,8 +96,12 @@ func (l *Lab) classArgs(via string) (commands [][]string) {
 }
 
 func (l *Lab) volumeArgs(via string, slot int) []string {
-	return append([]string{"volume", "create", "--slot", strconv.Itoa(slot), "--size", fmt.Sprintf("%dB", l.Spec.SizeBytes),
-		"--layout", l.Spec.Layout, "--no-wait"}, l.via(via)...)
+	args := []string{"volume", "create", "--slot", strconv.Itoa(slot), "--size", fmt.Sprintf("%dB", l.Spec.SizeBytes),
+		"--layout", l.Spec.Layout, "--no-wait"}
+	if l.Spec.ExtentBytes != 0 {
+		args = append(args, "--extent", fmt.Sprintf("%dB", l.Spec.ExtentBytes))
+	}
+	return append(args, l.via(via)...)
 }
 
 func (l *Lab) hostArgs(name string, identity []string) []string {

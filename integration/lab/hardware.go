@@ -36,6 +36,9 @@ type Hardware struct {
 	Loop outside.Loop `json:"loop,omitzero"`
 	// CacheBytes is cache.total of each node; 0: the default.
 	CacheBytes int64 `json:"-"`
+	// ExtentBytes is the volumes' extent size; 0: the default. With small extents, small volumes
+	// span as many disks as large ones do on real hardware.
+	ExtentBytes uint64 `json:"-"`
 }
 
 // largeDiskBytes is the size from which disks are loop devices. A node would fill the journal of a
