@@ -75,6 +75,7 @@ func (d *Disk) driveBacklog() {
 	for _, v := range d.vols.active {
 		if v.stream != 0 && v.nextToRelease() != nil {
 			v.quota.unsent = true
+			v.activate()
 			d.jrn.seal()
 		}
 	}

@@ -13,8 +13,10 @@ type volumes struct {
 	all []*volume // sorted by id
 	// Those that may have records, long writes or an acknowledgement to send; sorted by id.
 	active []*volume
-	pinned int64 // bytes of the journal that a copy of all records that are not applied takes
-	shares quotaShares
+	// Those of them whose acknowledgement may have changed since the last group; sorted by id.
+	changed []*volume
+	pinned  int64 // bytes of the journal that a copy of all records that are not applied takes
+	shares  quotaShares
 
 	hardDisk bool // Config.HardDisk
 	budget   replayBudget
@@ -57,20 +59,27 @@ func (vs *volumes) add(id raid.VolumeID) *volume {
 func (vs *volumes) remove(v *volume) {
 	same := func(other *volume) bool { return other == v }
 	vs.all, vs.active = slices.DeleteFunc(vs.all, same), slices.DeleteFunc(vs.active, same)
+	vs.changed = slices.DeleteFunc(vs.changed, same)
 	vs.pinned -= v.logBytes
 	vs.shares.forget(v)
 	v.set = nil
 }
 
-// activate puts the volume on the active list, where it stays until prune finds it idle.
+// activate has the next group check whether the volume owes an acknowledgement. It also puts the
+// volume on the active list, where it stays until prune finds it idle.
 func (v *volume) activate() {
-	if v.set == nil {
-		return
+	if v.set != nil {
+		v.set.active = with(v.set.active, v)
+		v.set.changed = with(v.set.changed, v)
 	}
-	i, ok := search(v.set.active, v.id)
-	if !ok {
-		v.set.active = slices.Insert(v.set.active, i, v)
+}
+
+// with adds a volume to a sorted list, unless it is there.
+func with(list []*volume, v *volume) []*volume {
+	if i, ok := search(list, v.id); !ok {
+		return slices.Insert(list, i, v)
 	}
+	return list
 }
 
 // prune takes idle volumes off the active list.
@@ -126,7 +135,7 @@ func (v *volume) owesAck() bool {
 
 // acks returns a cumulative acknowledgement for every volume that owes one.
 func (vs *volumes) acks(from raid.DiskID, out []raid.DiskReply) []raid.DiskReply {
-	for _, v := range vs.active {
+	for _, v := range vs.changed {
 		if !v.owesAck() {
 			continue
 		}
@@ -136,6 +145,8 @@ func (vs *volumes) acks(from raid.DiskID, out []raid.DiskReply) []raid.DiskReply
 			To: v.owner, Seq: seq, EndSeq: seq, Commit: v.reported.commit, ID: v.quota.told.no,
 			Quota: v.quota.told.bytes, First: vs.ackTraits(v)})
 	}
+	// The release of a parked record moves the credit point, without any request for its volume.
+	vs.changed = slices.DeleteFunc(vs.changed, func(v *volume) bool { return len(v.from(releasing)) == 0 })
 	vs.prune()
 	return out
 }
