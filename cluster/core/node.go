@@ -187,7 +187,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.disks.keepsStep(n.now, n.group.State())
 	reclaimStep(n)
 	n.floors.step(&n.ready, n.vols, n.book.machine.wallMs(n.now))
-	for v := range n.vols.ready(n.front) {
+	for v := range n.vols.due(n.front) {
 		n.disks.growStep(n.now, n.group.State(), v)
 		if v.Owner != nil {
 			v.Owner.Tick(n.now)

@@ -88,7 +88,7 @@ func (x *nvmeFront) turn(vols volumes, term raid.Term) {
 		x.target.Complete(x.out.now, r)
 	}
 	clear(x.results)
-	for v := range vols.ready(x.front) {
+	for v := range vols.due(x.front) {
 		x.followVolume(v, term)
 	}
 	x.passBarrier()

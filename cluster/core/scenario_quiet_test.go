@@ -93,6 +93,26 @@ func TestVolumesThatWereWrittenAtDifferentTimesStepTogether(t *testing.T) {
 	}
 }
 
+func TestTurnsSkipVolumesThatWaitForTheirDisks(t *testing.T) {
+	l, first := wideLab(t, 1)
+	const volumes = 30
+	l.multiply(first, volumes)
+	l.until("the volumes sleep", l.asleep)
+	s, schedule := l.station(1), &l.box(1).node.front.Schedule
+	l.diskDelayNs = 40 * ms
+	for _, v := range l.box(1).node.State().Volumes {
+		l.transmit(nil, s.write(v.Slot, 0, 1))
+	}
+	l.pass(3 * ms)
+	if due := len(slices.Collect(schedule.Due())); due > 2 || schedule.Len() != volumes {
+		t.Errorf("the next turn visits %d of %d ready volumes", due, schedule.Len())
+	}
+	l.pass(100 * ms)
+	if len(s.got) < volumes {
+		t.Errorf("only %d writes were answered", len(s.got))
+	}
+}
+
 // TestQuietWorkload has two stages: each volume is written once, and then one volume ten times.
 func TestQuietWorkload(t *testing.T) {
 	cryptotest.SetGlobalRandom(t, 1)

@@ -246,7 +246,7 @@ func (n *Node) volumeDeleted(v *volume) {
 // runOwners executes the effects of all owners.
 func (n *Node) runOwners() {
 	n.front.Known.Clock, n.front.Known.ClockNs = n.book.readClock(n.now), n.now
-	for v := range n.vols.ready(n.front) {
+	for v := range n.vols.due(n.front) {
 		n.front.Step(v.Volume)
 		if v.Owner == nil {
 			continue
@@ -257,7 +257,7 @@ func (n *Node) runOwners() {
 			n.runOwner(v) // send the writes that waited to the disks now, not at the next tick
 		}
 	}
-	for v := range n.vols.ready(n.front) { // a parent comes before its clones, which may have just given it fetches
+	for v := range n.vols.due(n.front) { // a parent comes before its clones, which may have just given it fetches
 		if v.Map != nil && v.Map.Woken() && (v.Conf.Origin != nil || v.Map.Fetches.Open() > 0) {
 			n.runOwner(v)
 		}

@@ -25,10 +25,15 @@ func (l volumes) of(id raid.VolumeID) *volume {
 	return l[i]
 }
 
-// ready returns the volumes that a turn has to visit.
-func (l volumes) ready(fr *front.Front) iter.Seq[*volume] {
+// ready returns the volumes that do not sleep.
+func (l volumes) ready(fr *front.Front) iter.Seq[*volume] { return l.each(fr.Schedule.Ready()) }
+
+// due returns the volumes that a turn has to visit.
+func (l volumes) due(fr *front.Front) iter.Seq[*volume] { return l.each(fr.Schedule.Due()) }
+
+func (l volumes) each(scheduled iter.Seq[*front.Volume]) iter.Seq[*volume] {
 	return func(yield func(*volume) bool) {
-		for v := range fr.Schedule.Ready() {
+		for v := range scheduled {
 			if !yield(l.of(v.ID)) {
 				return
 			}

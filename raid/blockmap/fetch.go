@@ -216,11 +216,14 @@ func (c *Clone) Resend() {
 	c.flatten.retryNs = 0
 }
 
+// NeverNs is the result of NextNs if no timer is running.
+const NeverNs = 1 << 62
+
 // NextNs returns the latest time for the next Take, which repeats fetches and ends overdue
 // requests.
 func (c *Clone) NextNs() int64 {
 	if len(c.fetches.recent) == 0 || !c.m.head.clone.dependent() {
-		return 1 << 62
+		return NeverNs
 	}
 	return c.m.now + resendNs/5
 }

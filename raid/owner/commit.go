@@ -81,7 +81,7 @@ func (o *Owner) committed(b *batch) {
 			result = raid.DoneMuted
 		}
 		for role, block := range br.fresh {
-			o.shards.disk(br.row.key, role).chain.commitWanted = b.seq
+			o.shards.disk(br.row.key, role).chain.oweCommit(b.seq, o.now)
 			if isNoParity(block) {
 				o.cache.drop(br.row, role)
 			} else if block != nil {

@@ -66,8 +66,10 @@ type chain struct {
 	confirmed  raid.Seq
 	touch      raid.Seq // last seq <= commit that was sent to the disk
 	commitSent raid.Seq // commit point that the disk was last sent
-	// commitWanted is the last commit that the disk must learn of although it took no part in it.
-	commitWanted raid.Seq
+	// commitOwed is the first commit in the disk's extents that it was not sent, and commitOwedNs
+	// is its time. They are outdated once commitSent has caught up.
+	commitOwed   raid.Seq
+	commitOwedNs int64
 	sent         []sentRecord
 	ackedNs      int64 // when the disk last acknowledged a record
 	wentBack     bool  // its last Started lacked confirmed records, although it is not blank
@@ -353,29 +355,5 @@ func (o *Owner) nackReply(x *disk, r *raid.DiskReply) {
 		}
 	case raid.NackRefused:
 		o.refused(x, r)
-	}
-}
-
-// needsCommit reports whether the disk has yet to be sent the commit point. An in-sync disk needs
-// it only after a write to an extent that it stores: whichever m disks of that extent lose a
-// record, the other k reveal that (C15). Telling all disks would make the cost of a write grow
-// with their number.
-func (x *disk) needsCommit(commit raid.Seq) bool {
-	if x.inW && x.inSync {
-		commit = min(commit, max(x.chain.touch, x.chain.commitWanted))
-	}
-	return x.chain.commitSent < commit && x.takesPart()
-}
-
-// commitDueNs returns when the commit point is sent alone, unless another batch commits first.
-func (o *Owner) commitDueNs() int64 { return o.commitMoved + o.cfg.CommitIdleNs }
-
-// tellCommit sends the commit point alone to disks that got no Prepare for a while, and immediately
-// to those whose quota is half used: they must apply records to free space (B: L4).
-func (o *Owner) tellCommit() {
-	for _, x := range o.disks {
-		if x.needsCommit(o.commit) && (o.now >= o.commitDueNs() || x.credit.low()) {
-			o.sendCommit(x)
-		}
 	}
 }

@@ -2,6 +2,7 @@ package owner
 
 import (
 	"math"
+	"slices"
 
 	"clade/raid"
 )
@@ -9,28 +10,51 @@ import (
 // IdleUntilNs returns until when the owner needs neither Tick nor Turn, unless it gets an input. It
 // returns 0 if the owner has work in progress. Each step of activeStep has its condition here.
 func (o *Owner) IdleUntilNs() int64 {
+	if !o.queue.idle() || !o.reads.idle() {
+		return 0
+	}
+	untilNs := o.upkeepDueNs()
+	for _, x := range o.disks {
+		untilNs = min(untilNs, x.idleUntilNs())
+	}
+	return untilNs
+}
+
+// Waits reports whether the owner is idle apart from requests that are at healthy disks. A Turn
+// then does nothing before the next input or Tick. After a Turn with effects that is unknown,
+// because one step can lead to the next.
+func (o *Owner) Waits() bool {
+	q, l := &o.queue, &o.reads
+	pending := len(q.barriers) + len(q.verifying.next) + len(l.want) + len(l.stuck) + len(l.failed) + len(l.ahead.due)
+	if o.free.Any() || q.dirty || pending > 0 || o.upkeepDueNs() <= o.now {
+		return false
+	}
+	return !slices.ContainsFunc(o.disks, func(x *disk) bool {
+		healthy := x.inW && x.inSync && x.link.started && x.away.drop == dropNone
+		return !healthy && x.idleUntilNs() <= o.now
+	})
+}
+
+// upkeepDueNs returns when the owner has work that no reply of a disk causes, or 0 if it has now.
+func (o *Owner) upkeepDueNs() int64 {
 	_, trims := histTrim(o.v, o.cfg.HistKept)
-	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.fx.any() {
+	if o.state != raid.OwnerActive || o.release.on || o.suspendedNs != 0 || o.fx.Any() || o.FormNs() != 0 {
 		return 0
 	}
 	copying := len(o.joins) > 0 || len(o.copies) > 0 || o.migration != nil || o.v.Holes
-	serving := !o.queue.idle() || o.FormNs() != 0 || !o.reads.idle()
-	if copying || serving || (trims && o.lists.enabled) || o.cache.full() ||
-		o.scrub.unrecorded(o.v) {
+	if copying || (trims && o.lists.enabled) || o.cache.full() || o.scrub.unrecorded(o.v) {
 		return 0
 	}
-	untilNs := o.lists.idleUntilNs(o.commit)
-	whole := true
-	for _, x := range o.disks {
-		untilNs, whole = min(untilNs, x.idleUntilNs(o.commit, o.commitDueNs())), whole && x.readable()
-	}
-	if whole || o.scrub.job != nil { // scrubbing waits for all disks
+	untilNs := min(o.lists.idleUntilNs(o.commit), o.nextCommitNs)
+	unreadable := func(x *disk) bool { return !x.readable() }
+	if o.scrub.job != nil || !slices.ContainsFunc(o.disks, unreadable) { // scrubbing waits for all disks
 		untilNs = min(untilNs, o.scrub.idleUntilNs())
 	}
 	return untilNs
 }
 
-func (e *Effects) any() bool {
+// Any reports whether there is an effect.
+func (e *Effects) Any() bool {
 	return len(e.Requests)+len(e.Proposals)+len(e.Done)+len(e.Forward)+len(e.Events)+len(e.parts) > 0
 }
 
@@ -57,12 +81,9 @@ func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {
 
 // idleUntilNs lets a degraded volume be idle too, or a node that is down would keep all of its
 // volumes' owners busy.
-func (x *disk) idleUntilNs(commit raid.Seq, commitDueNs int64) int64 {
-	settled := x.inW && x.inSync && x.idle()
+func (x *disk) idleUntilNs() int64 {
 	switch {
-	case settled && x.needsCommit(commit):
-		return commitDueNs
-	case settled:
+	case x.inW && x.inSync && x.idle():
 		return math.MaxInt64
 	case x.inW || x.inJ || x.inSync:
 		return 0

@@ -215,16 +215,3 @@ func (o *Owner) sendInSyncList() {
 		}
 	}
 }
-
-// sendStep sends a new step. With the last step after a write, all disks also get the commit point,
-// in the same journal write: disks that later leave an idle volume can be rewound to only if they
-// agree on it.
-func (o *Owner) sendStep() {
-	o.sendInSyncList()
-	if o.lists.needsStep(o.commit) {
-		return
-	}
-	for _, x := range o.disks {
-		x.chain.commitWanted = o.commit
-	}
-}

@@ -50,6 +50,7 @@ type Owner struct {
 	suspendedFor string
 	release      release
 	commitMoved  int64 // when the commit point last moved
+	nextCommitNs int64 // the earliest commitDueNs, as of the last turn
 	joins        joins
 	copies       copies
 	scrub        scrubber
@@ -340,13 +341,8 @@ func (o *Owner) NextTickNs() int64 {
 	if at := o.FormNs(); at != 0 {
 		t = min(t, at)
 	}
-	if o.state == raid.OwnerActive && len(o.queue.batches) == 0 {
-		for _, x := range o.disks {
-			if x.needsCommit(o.commit) {
-				t = min(t, max(o.now, o.commitDueNs()))
-				break
-			}
-		}
+	if o.state == raid.OwnerActive {
+		t = min(t, max(o.now, o.nextCommitNs))
 	}
 	if o.lists.beatNs > o.now {
 		t = min(t, o.lists.beatNs)
@@ -396,7 +392,7 @@ func (o *Owner) step() {
 }
 
 func (e *Effects) reset() {
-	if !e.any() {
+	if !e.Any() {
 		return // as in most turns of most volumes
 	}
 	clear(e.Requests)
@@ -431,7 +427,8 @@ func (o *Owner) activeStep() {
 		o.fx.Forward = append(o.fx.Forward, o.lists.answerable(o.disks)...)
 	}
 	if o.lists.stepIfDue(o.disks, &o.progress) {
-		o.sendStep()
+		o.sendInSyncList()
+		o.tellCommitWithStep()
 	}
 	o.form()
 	o.scrubStep() // it locks regions for which writes may be waiting

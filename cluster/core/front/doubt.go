@@ -94,6 +94,7 @@ const longSilenceNs = second
 func (fr *Front) Mute() {
 	for v := range fr.Schedule.Ready() {
 		if v.Owner != nil {
+			fr.Schedule.makeReady(v)
 			v.Owner.Mute(fr.now)
 		}
 	}

@@ -46,12 +46,24 @@ func targetIdleUntilNs(v *Volume) int64 {
 	return v.announcements.nextNs
 }
 
-// MissedWork scans all volumes, as turns would without the ready list, and returns an error if a
-// sleeping one has work. It is for tests and the simulator, which call it after each turn.
+// mayWait reports whether only an input or a Tick can give the volume work.
+func (v *Volume) mayWait() bool {
+	serves := v.Owner != nil && len(v.shown.slots) == 0 && targetIdleUntilNs(v) != 0
+	return serves && v.Owner.Waits() && (v.Map == nil || v.Map.Waits())
+}
+
+// MissedWork scans all volumes, as turns would without the ready list, and returns an error if one
+// that sleeps or waits has work. Tests and the simulator call it after each turn.
 func (s *Schedule) MissedWork() error {
 	for _, v := range s.fr.vols {
 		at := &v.scheduled
 		switch {
+		case at.waits && !v.mayWait():
+			return fmt.Errorf("volume %d has got work while it waits", v.ID)
+		case at.waits:
+			if fx := v.Owner.Turn(); fx.Any() {
+				return fmt.Errorf("the owner of volume %d waits although it has work: %+v", v.ID, *fx)
+			}
 		case v.shown.of != nil || at.ready || at.queued:
 		case at.untilNs <= s.tickedNs:
 			return fmt.Errorf("volume %d sleeps although its timer has expired", v.ID)
@@ -59,8 +71,7 @@ func (s *Schedule) MissedWork() error {
 			return fmt.Errorf("volume %d has got work without being woken", v.ID)
 		case v.Owner != nil && s.fr.now < at.untilNs:
 			v.Owner.Tick(s.fr.now)
-			fx := v.Owner.Turn()
-			if len(fx.Requests)+len(fx.Proposals)+len(fx.Done)+len(fx.Forward)+len(fx.Events) > 0 {
+			if fx := v.Owner.Turn(); fx.Any() {
 				return fmt.Errorf("the owner of volume %d sleeps although it has work: %+v", v.ID, *fx)
 			}
 		}

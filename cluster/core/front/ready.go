@@ -14,11 +14,15 @@ import (
 // the ready list. A volume joins the list with any input (Wake), or when its timer expires. It
 // leaves the list when it is idle (idle.go), and is then said to sleep. An exported snapshot is
 // ready whenever its volume is.
+//
+// A volume whose requests are at the disks is not idle, but has nothing to do until they answer.
+// It stays on the list and is said to wait: turns pass over it until an input or its timer.
 
 const (
-	// lingerNs is how long a volume stays ready after an input, because more may follow. It is
-	// short, because every turn steps every ready volume, even those that have no new input.
+	// lingerNs is how long a volume stays ready after an input, because more may follow.
 	lingerNs = ms
+	// A wait ends with the first Tick after waitNs, so that the owner notices silent disks.
+	waitNs = 5 * ms
 	// timerSlackNs is how late a timer may expire. Timers share the node's ticks, instead of waking
 	// the process once for each volume.
 	timerSlackNs = 50 * ms
@@ -64,10 +68,12 @@ type scheduled struct {
 	in      *Schedule // nil: the volume was removed
 	ready   bool
 	queued  bool
+	waits   bool
+	visited bool  // since its last input
 	inputNs int64 // its last input
 	busyNs  int64 // when it was last found to have work
 
-	untilNs int64 // of a sleeping volume: when its timer expires, or never
+	untilNs int64 // when its sleep or wait ends, or never
 	timer   int   // index in the heap plus 1; 0: it has no timer
 }
 
@@ -82,9 +88,8 @@ func (v *Volume) Wake() {
 		return
 	}
 	v.scheduled.inputNs = s.fr.now
-	if !v.scheduled.ready {
-		s.makeReady(v)
-	}
+	v.scheduled.visited = false
+	s.makeReady(v)
 }
 
 // WakeSoon is Wake for an input that many volumes get simultaneously, such as the loss of a node.
@@ -167,10 +172,17 @@ func (s *Schedule) wakeParent(clone *Volume) {
 	}
 }
 
+// makeReady ends a volume's sleep or wait.
 func (s *Schedule) makeReady(v *Volume) {
-	s.stopTimer(v)
-	v.scheduled.ready = true
-	s.ready = slices.Insert(s.ready, s.after(v.ID), v)
+	at := &v.scheduled
+	if at.ready && !at.waits {
+		return
+	}
+	if !at.ready {
+		s.stopTimer(v)
+		s.ready = slices.Insert(s.ready, s.after(v.ID), v)
+	}
+	at.ready, at.waits = true, false
 	if v.Map != nil {
 		v.Map.Blocks.Resume(s.fr.now)
 	}
@@ -214,6 +226,17 @@ func (s *Schedule) Ready() iter.Seq[*Volume] {
 	}
 }
 
+// Due is Ready without the volumes that wait.
+func (s *Schedule) Due() iter.Seq[*Volume] {
+	return func(yield func(*Volume) bool) {
+		for v := range s.Ready() {
+			if !v.scheduled.waits && !yield(v) {
+				return
+			}
+		}
+	}
+}
+
 // targets returns the ready volumes and their exported snapshots.
 func (s *Schedule) targets() iter.Seq[*Volume] {
 	return func(yield func(*Volume) bool) {
@@ -233,6 +256,11 @@ func (s *Schedule) targets() iter.Seq[*Volume] {
 // Tick makes the volumes ready whose timers have expired.
 func (s *Schedule) Tick() {
 	s.tickedNs = s.fr.now
+	for _, v := range s.ready {
+		if v.scheduled.untilNs <= s.fr.now {
+			s.makeReady(v)
+		}
+	}
 	for expired := 0; len(s.timers) > 0 && s.timers[0].scheduled.untilNs <= s.fr.now; expired++ {
 		if expired == expireMax {
 			s.punctualNs = max(s.punctualNs, s.fr.now)
@@ -250,9 +278,14 @@ func (s *Schedule) Tick() {
 	s.admit()
 }
 
-// Retire lets the idle volumes sleep, and appends their ids to slept. It is called at the end of
-// each turn, but looks at the volumes only once in lingerNs.
+// Retire ends a turn. It lets volumes wait, and once in lingerNs it lets the idle ones sleep, and
+// appends their ids to slept.
 func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
+	for v := range s.Due() {
+		if at := &v.scheduled; at.visited && v.mayWait() {
+			at.waits, at.untilNs = true, min(v.Owner.NextTickNs(), s.fr.now+waitNs)
+		}
+	}
 	if s.fr.now-s.retiredNs < lingerNs {
 		return slept
 	}
@@ -263,18 +296,20 @@ func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 			at.busyNs = nowNs
 			return false
 		}
-		at.untilNs = v.idleUntilNs()
-		if at.untilNs <= nowNs {
+		untilNs := v.idleUntilNs()
+		if untilNs <= nowNs {
 			at.busyNs = nowNs
 			return false
 		}
+		at.untilNs = untilNs
 		if at.untilNs != never {
 			heap.Push(&s.timers, v)
 		}
 		if at.untilNs <= nowNs+shortTimerNs {
 			s.punctualNs = max(s.punctualNs, at.untilNs)
 		}
-		at.ready, slept = false, append(slept, v.ID)
+		at.ready, at.waits = false, false
+		slept = append(slept, v.ID)
 		return true
 	})
 	return slept

@@ -199,6 +199,7 @@ func (fr *Front) Drop(v *Volume) {
 
 // Step lets time pass for a volume's owner, or for what is left to do after it.
 func (fr *Front) Step(v *Volume) {
+	v.scheduled.visited = true
 	if v.Owner == nil {
 		if v.handoff.overNs != 0 && fr.now-v.handoff.overNs >= IntakeAgeNs { // switches have learned who serves it now
 			v.handoff.overNs = 0

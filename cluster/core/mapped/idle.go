@@ -2,6 +2,7 @@ package mapped
 
 import (
 	"clade/membership"
+	"clade/raid/blockmap"
 )
 
 // NextNs returns when a mapped volume needs the next turn at the latest, apart from its owner's
@@ -50,4 +51,10 @@ func (f *Flattener) idle() bool {
 	notStarted := o.State == membership.Linked && p.Done == 0
 	finished := !o.Pins() && p.Done >= p.Blocks
 	return known && (notStarted || finished)
+}
+
+// Waits reports whether the map has nothing to do before the next input or Tick.
+func (m *Map) Waits() bool {
+	calls := len(m.asks) + len(m.calls) + m.Fetches.Open() + m.Blocks.Waiting()
+	return m.admits && !m.more && !m.again && calls == 0 && m.NextNs() == blockmap.NeverNs
 }
