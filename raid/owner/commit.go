@@ -66,7 +66,7 @@ func (b *batch) acked() (n int, all bool) {
 // committed makes a batch visible: its participants learn of it with their next message, reads see it, initiators are answered.
 func (o *Owner) committed(b *batch) {
 	o.guard.Require(b.seq == o.commit+1, "batches commit in order")
-	o.commit, o.commitMoved = b.seq, o.now
+	o.commit, o.commitTimers.movedNs = b.seq, o.now
 	o.lists.noteChange()
 	o.forming.groupCommit.committed(o.now, o.now-b.atNs, hostWrites(b.reqs...)+len(o.queue.writes), b.bytes)
 	for _, x := range b.disks {

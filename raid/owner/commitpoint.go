@@ -11,6 +11,11 @@ import (
 // reveal that another disk has lost a committed batch (C15). Telling every disk would make the cost
 // of a write grow with their number, so the disks of the written extents come first.
 
+type commitTimers struct {
+	movedNs int64 // when the commit point last moved
+	nextNs  int64 // the earliest commitDueNs, as of the last turn
+}
+
 // oweCommit notes that a batch has committed in an extent with a shard on the disk.
 func (c *chain) oweCommit(seq raid.Seq, nowNs int64) {
 	if c.commitSent >= c.commitOwed {
@@ -31,7 +36,7 @@ func (o *Owner) commitDueNs(x *disk) int64 {
 	case c.commitSent < c.commitOwed:
 		return c.commitOwedNs + o.cfg.CommitIdleNs
 	case c.commitSent < c.touch || !x.inW || !x.inSync || !o.extentsSuffice():
-		return o.commitMoved + o.cfg.CommitIdleNs
+		return o.commitTimers.movedNs + o.cfg.CommitIdleNs
 	}
 	return math.MaxInt64
 }
@@ -39,14 +44,14 @@ func (o *Owner) commitDueNs(x *disk) int64 {
 // tellCommit sends the commit point where that is due. A disk whose quota is half used gets it
 // immediately, because it must apply records to free space.
 func (o *Owner) tellCommit() {
-	o.nextCommitNs = math.MaxInt64
+	o.commitTimers.nextNs = math.MaxInt64
 	for _, x := range o.disks {
 		switch dueNs := o.commitDueNs(x); {
 		case dueNs == math.MaxInt64:
 		case o.now >= dueNs || x.credit.low():
 			o.sendCommit(x)
 		default:
-			o.nextCommitNs = min(o.nextCommitNs, dueNs)
+			o.commitTimers.nextNs = min(o.commitTimers.nextNs, dueNs)
 		}
 	}
 }

@@ -576,7 +576,7 @@ func (o *Owner) activate(before raid.DiskSet) {
 		return
 	}
 	o.disks = slices.DeleteFunc(o.disks, func(x *disk) bool { return o.v.Member(x.id) == nil }) // it was evacuated
-	o.state, o.end, o.commit, o.next, o.commitMoved = raid.OwnerActive, end, end, end+1, o.now
+	o.state, o.end, o.commit, o.next, o.commitTimers.movedNs = raid.OwnerActive, end, end, end+1, o.now
 	o.migration = newMigrator(o.v)
 	if o.v.Recodes() {
 		o.migration.recoder = newRecoder(o.v, o.geo, o.cache, o.disks, o.migration)

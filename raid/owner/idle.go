@@ -45,7 +45,7 @@ func (o *Owner) upkeepDueNs() int64 {
 	if copying || (trims && o.lists.enabled) || o.cache.full() || o.scrub.unrecorded(o.v) {
 		return 0
 	}
-	untilNs := min(o.lists.idleUntilNs(o.commit), o.nextCommitNs)
+	untilNs := min(o.lists.idleUntilNs(o.commit), o.commitTimers.nextNs)
 	unreadable := func(x *disk) bool { return !x.readable() }
 	if o.scrub.job != nil || !slices.ContainsFunc(o.disks, unreadable) { // scrubbing waits for all disks
 		untilNs = min(untilNs, o.scrub.idleUntilNs())

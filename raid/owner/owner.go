@@ -49,8 +49,7 @@ type Owner struct {
 	suspendedNs  int64 // 0: not suspended
 	suspendedFor string
 	release      release
-	commitMoved  int64 // when the commit point last moved
-	nextCommitNs int64 // the earliest commitDueNs, as of the last turn
+	commitTimers commitTimers
 	joins        joins
 	copies       copies
 	scrub        scrubber
@@ -342,7 +341,7 @@ func (o *Owner) NextTickNs() int64 {
 		t = min(t, at)
 	}
 	if o.state == raid.OwnerActive {
-		t = min(t, max(o.now, o.nextCommitNs))
+		t = min(t, max(o.now, o.commitTimers.nextNs))
 	}
 	if o.lists.beatNs > o.now {
 		t = min(t, o.lists.beatNs)
