@@ -14,7 +14,8 @@ import (
 
 // Each volume has a host of its own with one request in flight, and has shards on all disks.
 var quietBenchmark = benchmark{title: "Many quiet volumes on many disks", each: 4 * time.Second, rounds: 4,
-	rows:        []string{rowWide, rowNarrow, rowHardDisks, rowThin, rowWideAoE, rowOffloading, rowThousand, rowReaders},
+	rows: []string{rowWide, rowNarrow, rowHardDisks, rowThin, rowWideAoE, rowOffloading,
+		rowThousand, rowReaders},
 	defaultRows: []string{rowWide}, measure: (*bencher).compareQuiet,
 	goals: quietGoals, baseline: baselineRequired}
 
