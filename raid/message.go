@@ -105,7 +105,7 @@ type Report struct {
 	Damaged    bool
 	Records    []RecordID
 	InSyncList *InSyncList // the newest that the disk was told; nil: none
-	BootStart  BootID      // BootNow when Start was accepted
+	BootStart  BootID      // BootNow when the last Start was accepted
 	BootNow    BootID      // changes whenever the disk is opened
 	PeerAcks   []PeerAck   // the newest of each other disk, in the epoch Start
 	BadBlocks  bool        // its Started will report some

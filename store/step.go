@@ -249,6 +249,7 @@ func (d *Disk) doStart(out []raid.DiskReply, v *volume, r *raid.ReqStart) []raid
 			d.jrn.log(e)
 		}
 		d.jrn.grant(v, false)
+		v.bootStart = d.lifeID() // r.Acked has shown whatever the previous life has lost
 	}
 	d.jrn.logInSyncList(v, r.InSyncList)
 	d.space.cancel(v.id, true)

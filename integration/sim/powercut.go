@@ -21,9 +21,9 @@ import (
 // losses stay within what redundancy covers, so all other features and all usual checks continue:
 //
 //   - Data disks of at most m hosts lose writes, and every extent keeps k current shards. The
-//     machines with the good copies start together.
+//     machines with the good copies start within bootSpreadNs of the first majority.
 //   - System disks lose only bookkeeping, unless every majority includes a node that lost nothing.
-//     If only system disks lose writes, the machines start in any order.
+//     The machines start in any order.
 //
 // The cluster must then heal without an operator, and without wiping a disk that has lost nothing.
 // powercut_loss.go ends some runs with a cut beyond these limits.
@@ -405,7 +405,12 @@ func (c *powerCut) lostData(h *host) bool {
 	return slices.ContainsFunc(c.data, func(d *hostDisk) bool { return d.h == h })
 }
 
-// boot starts the machines in random order. The good copies of lost data start together.
+func (c *powerCut) keptData(h *host) bool { return !c.lostData(h) }
+
+// bootSpreadNs is less than the time for which a takeover waits for machines that boot late.
+const bootSpreadNs = 8 * second
+
+// boot starts the machines in random order.
 func (c *powerCut) boot() {
 	w, r := c.w, c.rnd
 	w.sleep(r.between(1000, 1500) * ms)
@@ -421,6 +426,9 @@ func (c *powerCut) boot() {
 		w.startInOrder(slices.DeleteFunc(slices.Clone(order), c.lostData), 0)
 		w.sleep(r.between(100, 3000) * ms)
 		w.startInOrder(order, 0)
+	case r.chance(0.6): // the worst order: the good copies come last
+		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), c.keptData), slices.DeleteFunc(order, c.lostData))
+		w.startInOrder(order, r.Int64N(pick(r, 100*ms, second, bootSpreadNs))/int64(max(len(order)/2, 1)))
 	default:
 		w.startInOrder(order, r.Int64N(10*ms))
 	}

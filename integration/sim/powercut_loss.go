@@ -110,7 +110,10 @@ func (c *lossyCut) cutUnderLoad() {
 	order := c.shuffled(w.hosts)
 	if c.late {
 		w.count.hit("good copy returns late")
-		w.startInOrder(slices.Concat(hosts, slices.DeleteFunc(order, c.lostData)), 3*second)
+		order = slices.Concat(hosts, slices.DeleteFunc(order, c.lostData))
+		w.startInOrder(order[:len(order)/2+1], 0)
+		w.sleep(bootSpreadNs + 5*second)
+		w.startInOrder(order, second)
 	} else {
 		w.count.hit("more than m caches lost")
 		w.startInOrder(order, 0)

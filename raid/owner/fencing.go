@@ -197,7 +197,12 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	if !v.CutoverDisks().SubsetOf(best.f) {
 		return nil, "the destination disk of a migration has lost data"
 	}
-	f.choice, f.behind = best, nil
+	f.behind = nil
+	if absent := f.awaitedAfterBoot(v, best, asked.Minus(heard)); len(absent) > 0 && waited < bootWaitNs {
+		f.why = "its disks have just been opened, and it waits a few seconds for " + absent.Text()
+		return nil, ""
+	}
+	f.choice = best
 	return best.command(), ""
 }
 

@@ -37,6 +37,27 @@ func lacksAcked(r, witness diskReport) bool {
 	return r.rep.Start < witness.rep.Start || r.rep.EndSeq < acked
 }
 
+// reopened reports whether a disk may have lost its cache since an owner last checked its journal.
+func (r diskReport) reopened() bool { return r.rep.BootStart != r.rep.BootNow }
+
+// bootWaitNs is how long a takeover waits for machines that boot later than the others.
+const bootWaitNs = 10 * second
+
+// awaitedAfterBoot returns the absent disks that may hold the only copy of an acknowledged write.
+// There are none if k chosen disks of every extent have stayed open, as in an ordinary failover:
+// one of those takes part in each batch. Before feature level 16, a disk counted as reopened until
+// the next epoch.
+func (f *fencing) awaitedAfterBoot(v *raid.Volume, c *choice, absent raid.DiskSet) raid.DiskSet {
+	if len(absent) == 0 || !f.salvages || v.LastActive == 0 || v.Unsure || v.Forced {
+		return nil
+	}
+	mayHaveLost := func(r diskReport) bool { return r.reopened() && v.HadDiskIn(r.disk, v.LastActive) }
+	if v.EveryExtentKeeps(c.f.Minus(disksWhere(f.reports, mayHaveLost))) {
+		return nil
+	}
+	return absent.Minus(v.GoneForGood)
+}
+
 // keepNewest extends the previous epoch by batches that only some of their disks hold. Hosts are
 // answered before any disk learns of the commit, so such a batch may have been answered, and then
 // lost from a cache. The disks that lack it are left out, and get it in a short resync.
@@ -49,8 +70,7 @@ func (c *choice) keepNewest(v *raid.Volume, in []diskReport, insync raid.DiskSet
 		}
 		rest := c.f
 		for _, r := range in {
-			reopened := r.rep.BootStart != r.rep.BootNow
-			if reopened && id.Parts.Has(r.disk) && !reportsCounted(v, r, id) {
+			if r.reopened() && id.Parts.Has(r.disk) && !reportsCounted(v, r, id) {
 				rest = rest.Without(r.disk)
 			}
 		}

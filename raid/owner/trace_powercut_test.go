@@ -12,7 +12,7 @@ func init() {
 	stories = append(stories, story{"PEER_ACKS", aLostWriteIsFoundWithoutJournals},
 		story{"PEER_ACKS", aTakeoverWaitsForTheOnlyGoodCopy}, story{"PEER_ACKS_ABSENT", aLateLiarIsRebuilt},
 		story{"C15b", anAnsweredWriteSurvivesARebootOfAll}, story{"KEEP_FLAWED", noResyncDependsOnBadBlocks},
-		story{"REPAIR_REPORTED", reportedBlocksAreRebuiltUnread})
+		story{"REPAIR_REPORTED", reportedBlocksAreRebuiltUnread}, story{"AWAIT_BOOT", aTakeoverWaitsForALateMachine})
 }
 
 // powerCut ends the owner, and reopens all disks. They lose nothing.
@@ -96,6 +96,38 @@ func anAnsweredWriteSurvivesARebootOfAll(t testing.TB) {
 	tr.disk(diskA).LoseTail(2)
 	tr.serve().mustRead(0, 2)
 	tr.heal()
+}
+
+// Only C has the answered write, and its machine boots seconds after the others.
+func aTakeoverWaitsForALateMachine(t testing.TB) {
+	tr, w := salvageTrace(t)
+	before := tr.disk(diskA).Copy()
+	w.write(0, 20)
+	tr.disks[diskA-1] = before
+	tr.powerCut(w)
+	tr.lose(diskC)
+	tr.takeover()
+	tr.pass(9 * second)
+	tr.heal()
+}
+
+func TestAMachineThatStaysOffDelaysAVolumeByTenSeconds(t *testing.T) {
+	tr, w := salvageTrace(t)
+	tr.powerCut(w)
+	tr.lose(diskC)
+	w = tr.takeover()
+	tr.pass(10*second + 50*ms)
+	w.mustRead(0, 10)
+}
+
+// B has restarted earlier in the epoch, and its owner has checked it since.
+func TestAnOrdinaryFailoverWaitsForNoMachine(t *testing.T) {
+	tr, w := salvageTrace(t)
+	tr.leaveOut(diskB, DiskSet{diskA, diskC})
+	tr.disk(diskB).LoseTail(1 << 62)
+	tr.bringBack(diskB, DiskSet{diskA, diskB, diskC})
+	tr.lose(diskC)
+	w.restart().mustRead(0, 10)
 }
 
 // C lacks a write that was never answered. It must stay, because B has lost a block of that row.

@@ -175,6 +175,7 @@ func (m *Disk) doStart(r *raid.ReqStart, rep *raid.DiskReply) *raid.DiskReply {
 		m.peerAcks = nil
 	case r.Stream > m.stream:
 		m.damaged = m.damaged || m.endseq() < r.Acked
+		m.bootStart = m.boots
 	default:
 		return nil
 	}
