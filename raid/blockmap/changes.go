@@ -80,7 +80,7 @@ func (m *Map) writtenHome(from uint64) (w window, ok bool) {
 func (d *difference) ranges(mine, theirs entry, holes bool) (out []Range) {
 	d.maps, d.full = d.m.shape.stepMaps, func() bool { return len(out) >= rangesMax }
 	d.visit = func(depth int, l uint64, mine, _ entry) {
-		if _, hasData := mine.place(); depth == d.m.shape.levels && (hasData || holes) {
+		if depth == d.m.shape.levels && (mine.placed() || mine.lost() || holes) {
 			out = appendRange(out, Range{l, l + 1})
 		}
 	}

@@ -57,6 +57,7 @@ type source struct {
 	place     uint64
 	has       bool   // it is stored at place
 	inherited bool   // the parent has it
+	lost      bool   // a salvage has lost its location
 	baseLeaf  *block // the leaf of the base tree that names place, if one does
 }
 

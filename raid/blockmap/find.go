@@ -58,8 +58,8 @@ func (m *Map) nextData(root entry, within Range) Range {
 // dataIn narrows a range of a leaf to its first and last mapped block.
 func (s *shape) dataIn(leaf *block, r Range) Range {
 	placed := func(l uint64) bool {
-		_, has := leaf.entry(s.index(s.levels-1, l)).place()
-		return has
+		e := leaf.entry(s.index(s.levels-1, l))
+		return e.placed() || e.lost()
 	}
 	for r.From < r.To && !placed(r.From) {
 		r.From++

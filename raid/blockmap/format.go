@@ -29,7 +29,8 @@ var magic = [8]byte([]byte("CLADEMAP"))
 
 // entry gives the location of a block, and the generation in which it was written there:
 // generation<<40 | place+1. An entry of 0 means the initial state: the home block, or zeros if
-// there is none. A generation without a place means zeros.
+// there is none. A generation without a place means zeros, and one with lostPlace an unreadable
+// block.
 type entry uint64
 
 const generationMax = 1<<24 - 1
@@ -39,16 +40,21 @@ func at(gen uint32, place uint64) entry { return entry(uint64(gen)<<40 | place +
 // zeros is the entry of a block that was overwritten with zeros.
 func zeros(gen uint32) entry { return entry(uint64(gen) << 40) }
 
+// lostPlace is beyond any volume. Only a salvage stores it, so it needs feature level 16.
+const lostPlace = 1<<40 - 2
+
+// lost reports whether the location of e's data was in a leaf that a salvage has lost.
+func (e entry) lost() bool { return e&(1<<40-1) == lostPlace+1 }
+
 func (e entry) gen() uint32 { return uint32(e >> 40) }
 
 // place returns the block that e names, if it names one.
 func (e entry) place() (uint64, bool) {
-	p := uint64(e) & (1<<40 - 1)
-	return p - 1, p != 0
+	return uint64(e)&(1<<40-1) - 1, e.placed()
 }
 
 // placed reports whether e names a block.
-func (e entry) placed() bool { return e&(1<<40-1) != 0 }
+func (e entry) placed() bool { return e&(1<<40-1) != 0 && !e.lost() }
 
 // head is the first block of the map.
 type head struct {
@@ -71,6 +77,7 @@ type head struct {
 	trend    trend
 	parts    uint32 // parts of the pool that may hold blocks
 	mended   uint32 // Config.Salvages when the map was last mended
+	lost     lostBlocks
 	clone    cloneHead
 	link     Link
 	move     moveRecord
@@ -126,6 +133,8 @@ const (
 	atCopyDiscarded = 200 // only set at feature level 10, because earlier releases do not preserve it
 	atMended        = 204 // likewise, at level 16
 	atTimezone      = 208 // likewise, at level 16; padded with zeros
+
+	atLost = atSweep + 256
 )
 
 var errNoMap = errors.New("the volume's block map is damaged: its first block is invalid")
@@ -159,6 +168,8 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
 	le.PutUint32(b[atMended:], h.mended)
+	le.PutUint64(b[atLost:], h.lost.live)
+	b[atLost+8] = byteOf(h.lost.ever)
 	h.trend.encode(b[atTrend:])
 	h.move.encode(b[atMove:])
 	h.sweep.encode(b[atSweep:])
@@ -191,6 +202,7 @@ func (h *head) decode(b []byte, c *Config) error {
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
 	h.mended = le.Uint32(b[atMended:])
+	h.lost = lostBlocks{live: le.Uint64(b[atLost:]), ever: b[atLost+8] == 1}
 	h.trend.decode(b[atTrend:])
 	h.link.decode(b[atReplication:])
 	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {

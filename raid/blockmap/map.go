@@ -15,6 +15,7 @@ type Config struct {
 	CacheBlocks int      // blocks of the map that are kept in memory; at least 64
 	CopyOf      [16]byte // the snapshot that the volume was created, closed, to receive; 0: none
 	Origin      Origin   // of a clone, even after it was flattened
+	Blocks      uint64   // the volume's size, as hosts see it
 	Salvages    uint32   // as in raid.Volume: see mend.go
 
 	// Written is the owner's method of that name: it says which home blocks may hold data. If it is

@@ -15,8 +15,11 @@ import (
 //     that of every entry (MEND_TABLE).
 //   - If the live tree names a block that was never stored, the entry returns to that of the newest
 //     snapshot, of which the lost block was a copy (MEND_TREE).
+//   - An unreadable leaf that only the live tree uses is replaced by one whose entries are marked
+//     as lost (MEND_LEAF). Reading those blocks still fails, but they can be written again.
 //
-// An unreadable tree block is skipped, with all blocks below it.
+// Other unreadable tree blocks are skipped, with all blocks below them. The head counts the logical
+// blocks that the live tree has lost in either way.
 
 const (
 	mendEntriesMax     = 1 << 14 // per turn
@@ -29,6 +32,23 @@ type mender struct {
 	started bool
 	pending []mendItem      // a stack
 	visited map[uint64]bool // tree blocks; snapshots share most of them
+	// The loader remembers a failed read for one turn only, and an entry may need two blocks.
+	unreadable map[uint64]bool
+	lost       uint64 // logical blocks of the live tree
+}
+
+// lostBlocks counts the logical blocks whose location a salvage has lost.
+type lostBlocks struct {
+	live uint64
+	ever bool // so snapshots may have some too
+}
+
+// setLiveTree makes another tree the live one. The next mend counts its lost blocks (MEND_RECOUNT).
+func (h *head) setLiveTree(parent uint32, root entry) {
+	h.parent, h.root = parent, root
+	if h.lost.ever {
+		h.mended = 0
+	}
 }
 
 // mendItem is an entry that has yet to be visited. It covers the logical blocks from l on.
@@ -44,7 +64,10 @@ type mendItem struct {
 func (m *Map) SetSalvages(n uint32) { m.cfg.Salvages = n }
 
 // needsMend reports whether the head is from before the last salvage.
-func (m *Map) needsMend() bool { return m.known && m.head.mended != m.cfg.Salvages && !m.readOnly() }
+// Recovered cluster metadata may know of no salvage although the head does.
+func (m *Map) needsMend() bool {
+	return m.known && m.cfg.Salvages > 0 && m.head.mended != m.cfg.Salvages && !m.readOnly()
+}
 
 // mend does one turn's work. An owner that ends before the last commit leaves all of it to the
 // next.
@@ -69,6 +92,7 @@ func (m *Map) mend() {
 		}
 	}
 	if len(w.pending) == 0 {
+		m.head.lost = lostBlocks{live: w.lost, ever: m.head.lost.ever || w.lost > 0}
 		m.head.mended, m.Snapshots.mender = m.cfg.Salvages, mender{}
 	} else if len(m.change.blocks) == 0 {
 		return
@@ -96,7 +120,8 @@ func (m *Map) mendTable() {
 }
 
 func (m *Map) startMend() {
-	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, pending: []mendItem{{e: m.head.clone.base}}}
+	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, unreadable: map[uint64]bool{},
+		pending: []mendItem{{e: m.head.clone.base}}}
 	for _, s := range m.Snapshots.table {
 		if s.Gen != 0 && s.Gen != m.head.deleting { // that tree names blocks that were freed
 			m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: s.root})
@@ -112,14 +137,16 @@ func (m *Map) mendNext() bool {
 	place, named := m.named(item.depth, item.l, item.e)
 	var children []mendItem
 	if named && m.plausible(item.e) && !w.visited[place] {
-		m.loader.lack = 0
-		if !m.markAllocated(place) && !m.loader.unreadable() {
+		if !m.markAllocated(place) {
 			return false
 		}
 		if item.depth < m.shape.levels {
-			b := m.loader.block(place)
-			if b == nil && !m.loader.unreadable() {
+			b, ok := w.load(&m.loader, place)
+			if !ok {
 				return false
+			}
+			if b == nil && item.live {
+				b = m.replaceUnreadable(item)
 			}
 			children = m.childrenOf(item, b)
 			if b != nil && children == nil && item.live {
@@ -129,8 +156,45 @@ func (m *Map) mendNext() bool {
 		}
 		m.head.gen = max(m.head.gen, item.e.gen())
 	}
+	if item.live && item.e.lost() {
+		w.lost++
+	}
 	w.pending = append(w.pending[:len(w.pending)-1], children...)
 	return true
+}
+
+// load returns a block of the map, or nil if it is unreadable. ok is false while it is being read.
+func (w *mender) load(l *loader, place uint64) (b *block, ok bool) {
+	if w.unreadable[place] {
+		return nil, true
+	}
+	l.lack = 0
+	if b = l.block(place); b == nil && l.unreadable() {
+		w.unreadable[place] = true
+	}
+	return b, b != nil || w.unreadable[place]
+}
+
+// replaceUnreadable returns a leaf of lost entries in place of an unreadable block of the live
+// tree, or nil if the block has to stay. A snapshot's leaf stays, because deleting an older
+// snapshot would then free blocks that its other descendants use (MEND_SHARED). So does a leaf of a
+// copy: its lost row is what makes a replica ask for the data again.
+func (m *Map) replaceUnreadable(item mendItem) *block {
+	end := min(m.shape.end(item.depth, item.l), m.cfg.Blocks)
+	blocks := end - min(item.l, end)
+	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
+	if item.depth < m.shape.levels-1 || isCopy || !m.ownsMap(item.e, item.depth, item.l) {
+		m.Snapshots.mender.lost += blocks
+		return nil
+	}
+	place, _ := item.e.place()
+	leaf := m.cache.put(place, nil)
+	for i := range blocks {
+		leaf.setEntry(i, at(item.e.gen(), lostPlace))
+	}
+	m.change.touch(leaf)
+	m.head.missed++ // its data blocks stay allocated
+	return leaf
 }
 
 // revertEntry replaces an entry of the live tree with the newest other one that an ancestor has in
@@ -165,14 +229,14 @@ func (m *Map) revertEntry(item *mendItem) bool {
 	return true
 }
 
-// markAllocated reports false if the block's bitmap is not in memory.
+// markAllocated reports false if the block's bitmap has to be read first.
 func (m *Map) markAllocated(place uint64) bool {
 	_, bitmap, bit := m.space.page(place)
-	b := m.loader.block(bitmap)
+	b, ok := m.Snapshots.mender.load(&m.loader, bitmap)
 	if b != nil && b.bit(bit) != (place >= m.cfg.Home) { // the bit of a home block means "freed"
 		m.alloc.flip(place, 1)
 	}
-	return b != nil
+	return ok
 }
 
 // childrenOf returns the entries of a tree block, or nil if it is unreadable, empty, or holds other

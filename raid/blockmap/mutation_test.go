@@ -17,7 +17,8 @@ var (
 		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN COPY_READ COPY_BASE COPY_TORN CLONE_END CLONE_OPEN "+
 		"LINK_PIN REPLICA_CLOSED DEMOTE_DRAIN POINT_ARRIVAL "+
 		allocationRules+
-		"RETAINED G2 G10 STOPPED_CHECKS MEND_BITMAP MEND_TABLE MEND_TREE "+moveRules+" "+cloneRules,
+		"RETAINED G2 G10 STOPPED_CHECKS MEND_BITMAP MEND_TABLE MEND_TREE MEND_LEAF MEND_SHARED MEND_RECOUNT "+
+		moveRules+" "+cloneRules,
 		"which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )

@@ -163,9 +163,11 @@ func (k *Keeper) replace(to *Snapshot) error {
 		return err
 	}
 	if to != nil {
-		h.parent, h.root, h.copying = to.Gen, to.root, Copy{}
+		h.setLiveTree(to.Gen, to.root)
+		h.copying = Copy{}
 	} else {
-		h.parent, h.root, h.copying = 0, 0, Copy{ID: h.copying.ID, Discarded: true}
+		h.setLiveTree(0, 0)
+		h.copying = Copy{ID: h.copying.ID, Discarded: true}
 	}
 	h.sweep.Measured, h.sweep.Borrowed = false, true
 	return nil

@@ -441,7 +441,8 @@ func (k *Keeper) Rollback(token uint64, gen uint32, undo Snapshot) {
 		if err := k.keep(&undo); err != nil {
 			return j.fail(err)
 		}
-		k.m.head.parent, k.m.head.root, k.m.head.copying = gen, root, Copy{}
+		k.m.head.setLiveTree(gen, root)
+		k.m.head.copying = Copy{}
 		k.m.head.sweep.Measured = false // the estimate of fragmentation was for another tree
 		k.settleClosed(Result{Token: token, Snapshots: []Snapshot{undo}})
 		return true
@@ -500,6 +501,8 @@ type Space struct {
 	Full  bool   // the last write that needed space found none; it was dropped, and the host resends it
 	Lost  uint64 // how often blocks were leaked because parts of the map were unreadable
 
+	Unreadable uint64 // logical blocks of the live volume whose location a salvage has lost
+
 	// Borrowed says that the pool may have grown for work that leaves no data behind: for
 	// defragmenting, or for a copy or flatten that was discarded.
 	Borrowed bool
@@ -508,7 +511,7 @@ type Space struct {
 // Space returns the volume's capacity and free space.
 func (m *Map) Space() Space {
 	return Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
-		Full: m.full, Lost: m.head.missed, Borrowed: m.head.sweep.Borrowed}
+		Full: m.full, Lost: m.head.missed, Unreadable: m.head.lost.live, Borrowed: m.head.sweep.Borrowed}
 }
 
 // KeepBorrowed clears Space.Borrowed, because the volume now needs all of its space. The next

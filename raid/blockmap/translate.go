@@ -68,6 +68,9 @@ func (m *Map) write(o *op) bool {
 		if x.baseLeaf != nil && x.leaves {
 			m.Clone.unlink(x.baseLeaf, x.l)
 		}
+		if x.lost && m.head.lost.live > 0 {
+			m.head.lost.live--
+		}
 		switch {
 		case x.mine && !x.zeros:
 			m.cfg.Guard.Require(m.space.allocatable(x.place), "data never overwrites a fixed block of the map")
@@ -118,6 +121,7 @@ func (m *Map) resolve(root entry, l uint64) (s source, p path, ok bool) {
 		s, ok = m.Clone.locate(l)
 	} else {
 		s.place, s.has = m.where(e, l)
+		s.lost = e.lost()
 	}
 	return s, p, ok
 }
@@ -176,7 +180,7 @@ func (m *Map) nothing(o *op) bool {
 	m.change.said = m.change.said[:0]
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if !x.zeros || x.has || x.inherited {
+		if !x.zeros || x.has || x.inherited || x.lost {
 			return false
 		}
 		m.saidBy(m.says(&x.path))
@@ -290,6 +294,10 @@ func (m *Map) read(o *op) bool {
 		s, p, ok := m.resolve(root, l)
 		if !ok || (s.has && !m.trusts(s.place)) {
 			return false
+		}
+		if s.lost {
+			m.answer(o, raid.DoneUnreadable, nil)
+			return true
 		}
 		if l < m.head.clone.blocks {
 			m.Clone.collect(o, l, s.inherited, &missing)

@@ -58,6 +58,7 @@ func newMap(v *Volume) *Map {
 	cfg := blockmap.Config{Volume: v.ID, Home: p.Home, Parts: p.Parts, K: l.K,
 		UnitBlocks: l.UnitBytes / raid.BlockBytes}
 	cfg.CopyOf, cfg.Salvages = p.CopyOf, v.Conf.Data.Salvages
+	cfg.Blocks = (v.Conf.SizeBytes() + raid.BlockBytes - 1) / raid.BlockBytes
 	cfg.Written, cfg.Guard = v.Owner.Written, v.Owner.Guard()
 	cfg.BatchBlocks = v.Owner.BatchBlocks
 	if o := v.Conf.Origin; o != nil {

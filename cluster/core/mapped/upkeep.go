@@ -270,7 +270,7 @@ func (v *Volume) report() *wire.PoolReport {
 	out.Clone, out.Sweep = m.Origin.report(), v.sweepReport()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && v.node.now-m.reclaim.wroteNs < writingNs
 	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
-	out.ScheduleError = v.scheduleError()
+	out.ScheduleError, out.LostBytes = v.scheduleError(), r.Unreadable*raid.BlockBytes
 	reportHoldings(v, out)
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]

@@ -12,7 +12,7 @@ func markConditions(volumes []VolumeStatus) {
 	for i := range volumes {
 		switch v := &volumes[i]; {
 		case v.Health != "healthy" && v.Health != "degraded":
-		case v.Scrub.Lost > 0:
+		case v.Scrub.Lost > 0 || v.lostMapBytes() > 0:
 			v.Condition = "damaged"
 		case v.Space != nil && v.Space.Full:
 			v.Condition = "full"

@@ -28,6 +28,8 @@ type VolumeSpace struct {
 	// schedule, and space for all of its size.
 	Safe bool `json:"safe"`
 	Full bool `json:"full"` // writes that need space wait, and fail after two minutes
+	// Unreadable, because a salvage has lost a part of the block map.
+	LostBytes uint64 `json:"lost_bytes,omitempty"`
 	// Until then, if all volumes continue growing as they did recently; missing: it does not grow.
 	DaysLeft float64 `json:"days_left,omitempty"`
 
@@ -96,6 +98,7 @@ func (s *Status) addSpace(w *View) {
 		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
 			p.FreeBytes+more
+		x.LostBytes = p.LostBytes
 		x.FormerReplica = p.Promoted && v.Pool.CopyOf != [16]byte{} && v.Pool.CopyFrom == 0
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,

@@ -196,18 +196,29 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 	})
 }
 
-// scrubProblem reports damage that scrubbing found and could not repair.
+// lostMapBytes returns the data whose location a salvage has lost.
+func (v *VolumeStatus) lostMapBytes() uint64 {
+	if v.Space == nil {
+		return 0
+	}
+	return v.Space.LostBytes
+}
+
+// scrubProblem reports damage that scrubbing or a salvage found and could not repair.
 func (s *Status) scrubProblem(v *VolumeStatus) {
-	if v.Scrub.Lost > 0 && !v.IsReplica() { // see replicaScrubProblem
-		where := "the log names the blocks"
+	if (v.Scrub.Lost > 0 || v.lostMapBytes() > 0) && !v.IsReplica() { // see replicaScrubProblem
+		where, more := "the log names the blocks", ""
+		if v.Space != nil && v.Scrub.Lost > 0 {
+			more = "; more is lost if that includes a part of its block map"
+		}
 		if v.Space != nil { // the log has offsets in the allocated space, which hosts cannot use
 			where = "to find it, read the whole volume on a host; snapshots may have lost it too; " +
 				"if writing it fails too, the block map is damaged and more is lost: restore to a new volume"
 		}
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+
 			refusal.Command("volume", "scrub", v.Address),
-			"volume %s has lost up to %s of data: reading them fails until they are written again", v.Title(),
-			humanize.IBytes(v.Scrub.Lost*v.rowBytes()))
+			"volume %s has lost up to %s of data: reading them fails until they are written again%s", v.Title(),
+			humanize.IBytes(v.Scrub.Lost*v.rowBytes()+v.lostMapBytes()), more)
 	}
 }
 

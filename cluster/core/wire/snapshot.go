@@ -140,6 +140,7 @@ type PoolReport struct {
 	Bytes     uint64   // of the pool, for data and the map
 	FreeBytes uint64   // of these
 	DayBytes  uint64   `json:",omitempty"` // recent daily growth of the space in use
+	LostBytes uint64   `json:",omitempty"` // unreadable, because a salvage has lost a part of the map
 	Snapshots int      `json:",omitempty"`
 	Scheduled int      `json:",omitempty"` // of these
 	DayOld    int      `json:",omitempty"` // of these, older than a day
