@@ -7,7 +7,7 @@ import (
 )
 
 // After a salvage (docs/dev/power-cuts.md), the blocks of the map may be from different moments.
-// The map is then mended before its first request, so that the damage does not spread to later
+// The map is then mended before its first request, to keep the damage from spreading to later
 // writes:
 //
 //   - Every block that a tree names is marked as allocated (MEND_BITMAP). Blocks may leak.
@@ -17,9 +17,13 @@ import (
 //     snapshot, of which the lost block was a copy (MEND_TREE).
 //   - An unreadable leaf that only the live tree uses is replaced by one whose entries are marked
 //     as lost (MEND_LEAF). Reading those blocks still fails, but they can be written again.
+//   - A block may have been freed and allocated again, so that the live tree names it twice. A
+//     second walk marks those data entries as lost, or their writes would overwrite each other
+//     (MEND_TWICE).
 //
 // Other unreadable tree blocks are skipped, with all blocks below them. The head counts the logical
-// blocks that the live tree has lost in either way.
+// blocks that the live tree has lost. A snapshot whose deletion was lost may still name blocks that
+// were reused; that is not detected.
 
 const (
 	mendEntriesMax     = 1 << 14 // per turn
@@ -35,6 +39,9 @@ type mender struct {
 	// The loader remembers a failed read for one turn only, and an entry may need two blocks.
 	unreadable map[uint64]bool
 	lost       uint64 // logical blocks of the live tree
+
+	named  []uint64        // a bit for each block that the live tree names; nil in the second walk
+	shared map[uint64]bool // the blocks that it names twice
 }
 
 // lostBlocks counts the logical blocks whose location a salvage has lost.
@@ -57,6 +64,7 @@ type mendItem struct {
 	depth int
 	l     uint64
 	live  bool   // it is in the live tree
+	owned bool   // and no snapshot shares the tree block that holds it
 	above uint64 // the tree block that holds it, unless it is a root
 }
 
@@ -84,11 +92,15 @@ func (m *Map) mend() {
 	m.change.begin()
 	if !w.started {
 		m.mendTable()
-		m.startMend()
+		m.startMend(map[uint64]bool{})
+		w.named = make([]uint64, m.cfg.Parts[len(m.cfg.Parts)-1]/64+1)
 	}
 	for n := 0; len(w.pending) > 0 && n < mendEntriesMax && len(m.change.blocks) < mendChangedMax; n++ {
 		if !m.mendNext() {
 			break
+		}
+		if len(w.pending) == 0 && w.named != nil && len(w.shared) > 0 {
+			m.startMend(w.shared)
 		}
 	}
 	if len(w.pending) == 0 {
@@ -119,9 +131,9 @@ func (m *Map) mendTable() {
 	}
 }
 
-func (m *Map) startMend() {
+func (m *Map) startMend(shared map[uint64]bool) {
 	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, unreadable: map[uint64]bool{},
-		pending: []mendItem{{e: m.head.clone.base}}}
+		shared: shared, pending: []mendItem{{e: m.head.clone.base}}}
 	for _, s := range m.Snapshots.table {
 		if s.Gen != 0 && s.Gen != m.head.deleting { // that tree names blocks that were freed
 			m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: s.root})
@@ -136,11 +148,15 @@ func (m *Map) mendNext() bool {
 	item := w.pending[len(w.pending)-1]
 	place, named := m.named(item.depth, item.l, item.e)
 	var children []mendItem
+	isData := item.depth == m.shape.levels
+	if named && isData && item.owned && w.named == nil && w.shared[place] {
+		return m.loseEntry(&w.pending[len(w.pending)-1])
+	}
 	if named && m.plausible(item.e) && !w.visited[place] {
 		if !m.markAllocated(place) {
 			return false
 		}
-		if item.depth < m.shape.levels {
+		if !isData {
 			b, ok := w.load(&m.loader, place)
 			if !ok {
 				return false
@@ -159,8 +175,36 @@ func (m *Map) mendNext() bool {
 	if item.live && item.e.lost() {
 		w.lost++
 	}
+	if item.live && named {
+		w.noteNamed(place)
+	}
 	w.pending = append(w.pending[:len(w.pending)-1], children...)
 	return true
+}
+
+// noteNamed records a block of the live tree during the first walk.
+func (w *mender) noteNamed(place uint64) {
+	word, bit := place/64, uint64(1)<<(place%64)
+	if word >= uint64(len(w.named)) {
+		return
+	}
+	if w.named[word]&bit != 0 {
+		w.shared[place] = true
+	}
+	w.named[word] |= bit
+}
+
+// loseEntry marks a data entry as lost. It returns false if its leaf has to be read first.
+func (m *Map) loseEntry(item *mendItem) bool {
+	leaf, ok := m.Snapshots.mender.load(&m.loader, item.above)
+	if leaf != nil {
+		item.e = at(m.head.gen, lostPlace)
+		leaf.setEntry(m.shape.index(item.depth-1, item.l), item.e)
+		m.change.touch(leaf)
+		m.head.missed++ // the block stays allocated
+	}
+	item.owned = !ok
+	return ok
 }
 
 // load returns a block of the map, or nil if it is unreadable. ok is false while it is being read.
@@ -245,9 +289,10 @@ func (m *Map) childrenOf(parent mendItem, b *block) (children []mendItem) {
 	if b == nil || isZero(b.data) {
 		return nil
 	}
+	owned := parent.live && m.ownsMap(parent.e, parent.depth, parent.l)
 	for i := range uint64(1) << m.shape.fanBits {
 		l := parent.l + i<<m.shape.bits(parent.depth+1)
-		children = append(children, mendItem{b.entry(i), parent.depth + 1, l, parent.live, b.place})
+		children = append(children, mendItem{b.entry(i), parent.depth + 1, l, parent.live, owned, b.place})
 	}
 	if slices.ContainsFunc(children, func(child mendItem) bool { return !m.plausible(child.e) }) {
 		return nil

@@ -102,6 +102,28 @@ func init() {
 		}
 		return why + s.has(c, 1)
 	}
+	// A trim frees a block, and an address in another leaf gets it. Only the trim is lost.
+	stories["MEND_TWICE"] = func(t testing.TB) string {
+		s := newStraight(t, thin)
+		s.write(0, filled(1))
+		s.write(perBlock, filled(1))
+		s.write(leafBlocks*perBlock, filled(1))
+		p, _ := s.m.walk(s.m.head.root, 0)
+		leaf, _ := p[levelsMax-1].place()
+		older := s.versions(leaf)
+		s.write(0, filled(0))
+		s.m.head.next = 0 // the search for free blocks has wrapped around
+		const other = (leafBlocks + 1) * perBlock
+		s.write(other, filled(2))
+		s.salvage(older)
+		why := s.counts(2)
+		s.write(other, filled(3))
+		s.write(0, filled(4))
+		if !bytes.Equal(s.read(0, other, raid.BlockBytes), filled(3)) {
+			return "two addresses share a block"
+		}
+		return why + s.has(0, 4) + s.counts(0)
+	}
 	stories["MEND_RECOUNT"] = func(t testing.TB) string {
 		s := newStraight(t, thin)
 		s.write(0, filled(1))
