@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -28,9 +29,10 @@ type sidePlan struct {
 	*forcePlan
 	WentBack *report.WentBack `json:"went_back"`
 	Keep     string           `json:"keep,omitempty"`
-	Batches  raid.Sides       `json:"batches,omitzero"`  // of writes that only one history has
-	Unheard  raid.DiskSet     `json:"unheard,omitempty"` // disks that may hold more of them
-	Salvage  bool             `json:"salvage,omitempty"` // the disks in Rewind keep their data blocks as they are
+	Batches  raid.Sides       `json:"batches,omitzero"`   // of writes that only one history has
+	Unheard  raid.DiskSet     `json:"unheard,omitempty"`  // disks that may hold more of them
+	Salvage  bool             `json:"salvage,omitempty"`  // the disks in Rewind keep their data blocks as they are
+	LeftOut  raid.DiskSet     `json:"left_out,omitempty"` // of a salvage, which loses some of their older blocks
 
 	status *report.LocalStatus
 }
@@ -90,11 +92,21 @@ func (r rescue) planSides(ctx context.Context, s *report.LocalStatus, keep strin
 	p.Rewind, p.NoRewind = survey.Disks, survey.Why
 	if len(survey.Salvage) > 0 {
 		p.Rewind, p.Salvage = survey.Salvage, true
+		p.LeftOut = leftOutOfSalvage(v, survey.Salvage)
 	}
 	if len(p.Rewind) > 0 {
 		p.Effects = rewindEffects(v, p.Clones)
 	}
 	return p, nil
+}
+
+// leftOutOfSalvage returns the disks whose data blocks a salvage cannot rebuild where parity may be
+// outdated. Any copy of a mirror is complete.
+func leftOutOfSalvage(v *report.VolumeStatus, kept raid.DiskSet) raid.DiskSet {
+	if layout, ok := raid.ParseLayout(v.Layout); ok && layout.K == 1 {
+		return nil
+	}
+	return raid.NewDiskSet(slices.Concat(v.InSync, v.Stale)...).Minus(kept)
 }
 
 // command returns the decision for Raft, or says why the flags do not make a possible one.
@@ -146,9 +158,14 @@ func (p *sidePlan) write(w io.Writer) {
 		line("The disks have lost different writes. The volume keeps every data block on %s, and its parity is "+
 			"recomputed. Blocks that were written since the oldest disk's state hold old or new data, or are "+
 			"unreadable until they are written again. Check the volume's file system afterwards.", s.Located(p.Rewind))
+		if len(p.LeftOut) > 0 {
+			line("The salvage runs without %s. Data that is stored there becomes unreadable, however old it is, "+
+				"in every 1 MiB region that was written in that time. If a disk is only absent, bring it back first.",
+				s.Located(p.LeftOut))
+		}
 		if p.mapped {
 			line("The volume is thin or has had snapshots. Where its block map has changed in that time, older " +
-				"blocks and snapshots may be wrong or unreadable too.")
+				"blocks and snapshots may be wrong or unreadable too. Copy its data to a new volume afterwards.")
 		}
 	case !b.Forked():
 		line("The whole volume will be rewound to the contents of %s, as after a power cut. All later writes are "+

@@ -26,3 +26,19 @@ func TestARefusedRewindAdvisesTheUpgradeBeforeADetach(t *testing.T) {
 		}
 	}
 }
+
+func TestThePreviewOfASalvageWarnsOfAnAbsentDisk(t *testing.T) {
+	for _, c := range []struct {
+		layout string
+		kept   raid.DiskSet
+		warns  bool
+	}{{"2+1", raid.DiskSet{1, 2}, true}, {"2+1", raid.DiskSet{1, 2, 3}, false}, {"1+2", raid.DiskSet{1, 2}, false}} {
+		v := &report.VolumeStatus{Layout: c.layout, InSync: raid.DiskSet{1, 2, 3}}
+		p := &sidePlan{forcePlan: &forcePlan{Rewind: c.kept}, WentBack: &report.WentBack{Disks: raid.DiskSet{1}},
+			Salvage: true, LeftOut: leftOutOfSalvage(v, c.kept), status: &report.LocalStatus{Status: &report.Status{}}}
+		var text strings.Builder
+		if p.write(&text); strings.Contains(text.String(), "runs without disk 3") != c.warns {
+			t.Errorf("%+v: %s", c, &text)
+		}
+	}
+}
