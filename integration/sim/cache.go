@@ -74,10 +74,30 @@ func (d *hostDisk) loseCache(pattern lossPattern, r random) bool {
 	}
 	w.note("disk %d loses %s of its cache: %d of %d", d.number, pattern, total-len(kept), total)
 	w.count.hit("data disk loses " + string(pattern))
+	d.unjournaled = c.keepsUnjournaledBlocks(kept)
 	d.replace(c.medium)
 	d.restored, d.lostWrites = true, true
 	w.checks.forgetDisk(d)
 	return true
+}
+
+// keepsUnjournaledBlocks reports whether the disk loses the end of its journal, but keeps a block
+// that it has written in place. If no disk remembers that batch, nothing points to the block.
+func (c *driveCache) keepsUnjournaledBlocks(kept []cachedWrite) bool {
+	a, err := store.Areas(c.medium)
+	if err != nil {
+		return false
+	}
+	journalEnd := func(writes []cachedWrite) int64 {
+		for _, x := range slices.Backward(writes) {
+			if x.within(a.Journal) {
+				return x.offset + int64(len(x.data))
+			}
+		}
+		return 0
+	}
+	inPlace := func(x cachedWrite) bool { return x.within(a.Data) }
+	return journalEnd(kept) != journalEnd(c.writes) && slices.ContainsFunc(kept, inPlace)
 }
 
 // survivors returns the writes that reach the medium, in their order, and how many there were.

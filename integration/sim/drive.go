@@ -30,6 +30,7 @@ type hostDisk struct {
 	rottenImage bool
 	restored    bool // from an image
 	lostWrites  bool // that it had acknowledged as flushed
+	unjournaled bool // see keepsUnjournaledBlocks
 }
 
 // errCrashed is the error of a device whose process has ended, errGone of one that was pulled out, errDeaf of one whose reads fail for a while.

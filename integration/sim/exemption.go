@@ -60,6 +60,7 @@ const (
 	lostMap
 	forgottenTakeover
 	splitOriginal
+	unjournaledBlock
 	exemptionKinds
 )
 
@@ -113,6 +114,7 @@ var exemptionNames = [exemptionKinds]string{
 	lostMap:              "more than m lost caches cost a part of a block map",
 	forgottenTakeover:    "system disks lose a takeover before its activation",
 	splitOriginal:        "late disks with newer writes are too few to serve",
+	unjournaledBlock:     "a scrub repairs blocks of a batch that all disks have lost",
 }
 
 // exemptions counts how often each exemption has applied.

@@ -257,9 +257,16 @@ var finalExemptions = map[exemption]exemptionCase{
 	}),
 	lostMap: predicateCase(func(b *badState, legal bool) bool {
 		if legal {
-			return (&overwriter{w: b.w, mapped: true, mayLose: true}).mayLoseMap()
+			return (&overwriter{w: b.w, mapped: true, mixed: true}).mayLoseMap()
 		}
-		return (&overwriter{w: b.w, mapped: true}).mayLoseMap() || (&overwriter{w: b.w, mayLose: true}).mayLoseMap()
+		return (&overwriter{w: b.w, mapped: true}).mayLoseMap() || (&overwriter{w: b.w, mixed: true}).mayLoseMap()
+	}),
+	unjournaledBlock: predicateCase(func(b *badState, legal bool) bool {
+		d := &hostDisk{unjournaled: true}
+		if !legal { // another disk knew the batch
+			b.w.checks.wiped = []wipe{{disk: d}}
+		}
+		return (&lossyCut{powerCut: powerCut{w: b.w, data: []*hostDisk{d, {}}}}).needsScrub()
 	}),
 	needsBackup: predicateCase(func(b *badState, legal bool) bool {
 		return (&ledger{w: b.w, intact: !legal}).mayNeedBackup()

@@ -367,20 +367,10 @@ func (w *world) lastNeededEntry() *logEntry {
 		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) == 0 { // a new leader's
 			continue
 		}
-		if _, body, err := membership.Decode(e.GetData()); err != nil || !w.mayForget(body) {
+		if _, body, err := membership.Decode(e.GetData()); err != nil || !membership.IsBookkeeping(body) {
 			return &logEntry{index, e.GetTerm()}
 		}
 	}
-}
-
-// mayForget reports whether a majority may lose a command. A stale mark is bookkeeping only if the
-// stale disks cannot serve the volume alone: the disks that know better may start last.
-func (w *world) mayForget(body membership.Body) bool {
-	if c, ok := body.(*membership.VolumeCommand); ok && c.Kind == raid.CmdStale {
-		v := w.newestState().Volume(c.Vol)
-		return v != nil && v.Data.Layout.K > v.Data.Layout.M
-	}
-	return membership.IsBookkeeping(body)
 }
 
 // loseSystemCaches takes the system disks back. They keep the needed entry, unless no majority can
@@ -407,28 +397,32 @@ func (c *powerCut) lostData(h *host) bool {
 
 func (c *powerCut) keptData(h *host) bool { return !c.lostData(h) }
 
-// bootSpreadNs is less than the time for which a takeover waits for machines that boot late.
-const bootSpreadNs = 8 * second
+// A takeover waits for machines that boot within bootSpreadNs, but not for lateBootNs.
+const (
+	bootSpreadNs = 8 * second
+	lateBootNs   = 15 * second
+)
 
 // boot starts the machines in random order.
 func (c *powerCut) boot() {
 	w, r := c.w, c.rnd
 	w.sleep(r.between(1000, 1500) * ms)
 	order := c.shuffled(c.off)
+	gaps := int64(max(len(order)/2, 1))
 	switch {
 	case len(c.data) == 0:
 		if r.chance(0.6) { // the worst order: the longest log comes last
 			byLength := func(a, b *host) int { return cmp.Compare(lastIndex(a.log), lastIndex(b.log)) }
 			slices.SortStableFunc(order, byLength)
 		}
-		w.startInOrder(order, pick(r, 0, 100*ms, 700*ms, 1500*ms, 3*second))
+		w.startInOrder(order, min(pick(r, 0, 100*ms, 700*ms, 1500*ms, 3*second), bootSpreadNs/gaps))
 	case r.chance(0.2):
 		w.startInOrder(slices.DeleteFunc(slices.Clone(order), c.lostData), 0)
 		w.sleep(r.between(100, 3000) * ms)
 		w.startInOrder(order, 0)
 	case r.chance(0.6): // the worst order: the good copies come last
 		order = slices.Concat(slices.DeleteFunc(slices.Clone(order), c.keptData), slices.DeleteFunc(order, c.lostData))
-		w.startInOrder(order, r.Int64N(pick(r, 100*ms, second, bootSpreadNs))/int64(max(len(order)/2, 1)))
+		w.startInOrder(order, r.Int64N(pick(r, 100*ms, second, bootSpreadNs))/gaps)
 	default:
 		w.startInOrder(order, r.Int64N(10*ms))
 	}

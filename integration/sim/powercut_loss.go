@@ -19,12 +19,15 @@ import (
 //     lost seconds, or one that was written during them. Only those blocks may be unreadable, and
 //     whatever a block map no longer reaches. Once a map was salvaged, those blocks may hold
 //     anything. Snapshots and sets are unchanged.
-//   - If the good copies have only returned late, no write is lost, unless they are too few to
-//     serve the volume.
+//   - If the good copies have only returned late, only writes are lost whose commit too few disks
+//     knew.
 
 // commitKnownNs is more than the time in which disks learn of a commit. Until then, a disk that
 // returns late cannot tell its batch from an unanswered one.
 const commitKnownNs = 100 * ms
+
+// commitSpreadNs is more than the time in which the disks of other extents learn of a commit.
+const commitSpreadNs = 600 * ms
 
 // lossyCut is the last power cut of a run.
 type lossyCut struct {
@@ -59,10 +62,12 @@ func (w *world) mayLoseWrites() {
 	for range 2 { // the older data must not be written in place during the lost seconds
 		w.emptyJournals()
 	}
+	c.noteWipes()
 	c.cutUnderLoad()
 	c.followStatus()
 	complete := true
 	for _, o := range c.volumes {
+		o.mixed = c.mixesMoments(w.newestState().Slot(o.s.vol.slot))
 		complete = o.audit() && complete
 	}
 	c.rereadSnapshots()
@@ -70,8 +75,30 @@ func (w *world) mayLoseWrites() {
 		return v.Data.Holes || (v.Data.Salvages > 0 && w.scrubOf(v.Data).Lost > 0) // also in a map's free space
 	})
 	if complete && !holes {
+		if c.needsScrub() {
+			w.scrubVolumes()
+		}
 		w.verifyDisks(false)
 	}
+}
+
+// hidesBlocks reports whether a disk may have blocks of a batch that no journal knows any more.
+func (c *lossyCut) hidesBlocks() bool {
+	return slices.ContainsFunc(c.data, func(d *hostDisk) bool {
+		rebuilt := slices.ContainsFunc(c.w.checks.wiped, func(x wipe) bool { return x.disk == d })
+		return d.unjournaled && !rebuilt
+	})
+}
+
+// needsScrub reports whether bad blocks may remain until the scrub that the manual asks for.
+func (c *lossyCut) needsScrub() bool {
+	return c.w.history.exempt.when(unjournaledBlock, c.hidesBlocks())
+}
+
+// mixesMoments reports whether the blocks of a volume, or of its origin, may be of different times.
+func (c *lossyCut) mixesMoments(v *membership.Volume) bool {
+	inherits := v.Origin != nil && c.mixesMoments(c.w.newestState().Volume(v.Origin.Parent))
+	return v.Data.Salvages > 0 || c.hidesBlocks() || inherits
 }
 
 func (c *lossyCut) cutUnderLoad() {
@@ -100,6 +127,7 @@ func (c *lossyCut) cutUnderLoad() {
 		o.cutNs = w.sched.nowNs
 	}
 	for _, d := range c.data {
+		d.unjournaled = false
 		if c.late { // without the good copies, nothing could reveal a hole
 			d.loseCache(loseAll, r)
 		} else {
@@ -112,7 +140,7 @@ func (c *lossyCut) cutUnderLoad() {
 		w.count.hit("good copy returns late")
 		order = slices.Concat(hosts, slices.DeleteFunc(order, c.lostData))
 		w.startInOrder(order[:len(order)/2+1], 0)
-		w.sleep(bootSpreadNs + 5*second)
+		w.sleep(lateBootNs)
 		w.startInOrder(order, second)
 	} else {
 		w.count.hit("more than m caches lost")
@@ -156,7 +184,9 @@ func (c *lossyCut) force(p *process, vol raid.VolumeID, back *report.WentBack) {
 	switch {
 	case len(preview.Disks) == 0 && back.Forked() && w.originalMayBeSplit(w.newestState().Volume(vol).Data):
 		for _, o := range c.volumes {
-			o.mayLose = o.mayLose || o.s.vol.slot == w.newestState().Volume(vol).Slot
+			if v := w.newestState().Volume(vol); o.s.vol.slot == v.Slot && v.Data.Layout.K <= v.Data.Layout.M {
+				o.unknownNs = commitSpreadNs
+			}
 		}
 	case len(preview.Disks) == 0:
 		w.failWithStatus(fmt.Sprintf("volume %d: the advised command refuses: %s", vol, preview.Why))
@@ -206,8 +236,9 @@ func (c *lossyCut) rereadSnapshots() {
 		return (g == nil || len(g.unread) == 0) &&
 			!slices.ContainsFunc(pending, func(x *moment) bool { return x.recheck && !x.unreadable })
 	}
+	mixed := slices.ContainsFunc(s.Volumes, c.mixesMoments)
 	w.operator.paused = false
-	if !w.runUntil(w.sched.nowNs+5*second, done) && !w.history.exempt.when(lostMap, !c.late) {
+	if !w.runUntil(w.sched.nowNs+5*second, done) && !w.history.exempt.when(lostMap, mixed) {
 		w.fail("snapshots cannot be read after the power cut")
 	}
 	w.operator.paused = true
@@ -223,13 +254,17 @@ type overwriter struct {
 	cutNs   int64 // 0 until then
 	mapped  bool
 	mayLose bool // its writes
+	mixed   bool // see mixesMoments
+
+	unknownNs int64 // writes of this time before the cut may be lost in any case
+	hot       bool  // it writes one place without a pause
 }
 
 // newOverwriter writes some older data, and reads the volume.
 func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
 	w := s.c.w
 	o := &overwriter{w: w, rnd: newRandom(w.shape.seed, fmt.Sprint("overwriter", v.Slot)), s: s,
-		before: make([]byte, v.SizeBytes()), mapped: v.Pool != nil, mayLose: mayLose}
+		before: make([]byte, v.SizeBytes()), mapped: v.Pool != nil, mayLose: mayLose, unknownNs: commitKnownNs}
 	s.close() // the slot may have had another volume
 	for range 4 {
 		s.begin(s.writeOf(o.choosePlace(64), 64))
@@ -240,6 +275,7 @@ func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
 	if o.awaitAnswers(); op.Err != nil {
 		w.fail("slot %d cannot be read: %v", v.Slot, op.Err)
 	}
+	o.hot = !mayLose && o.rnd.chance(0.3)
 	return o
 }
 
@@ -264,6 +300,10 @@ func (o *overwriter) write() {
 		e.sectors = streamSectors
 	}
 	e.lba = o.choosePlace(e.sectors) &^ pick[uint64](o.rnd, 0, sectorsEach-1)
+	pauseNs := o.rnd.delay(40 * ms)
+	if o.hot {
+		e.lba, e.sectors, pauseNs = 0, sectorsEach, 8*ms
+	}
 	op := o.s.writeOf(e.lba, e.sectors)
 	e.value = o.valueIn(op.Data, e.lba)
 	o.writes = append(o.writes, e)
@@ -271,7 +311,7 @@ func (o *overwriter) write() {
 		if op.Err == nil {
 			e.ackedNs = o.w.sched.nowNs
 		}
-		o.w.sched.after(o.rnd.delay(40*ms), o.write)
+		o.w.sched.after(pauseNs, o.write)
 	}
 	o.s.begin(op)
 }
@@ -286,7 +326,7 @@ func (o *overwriter) allowed(lba uint64) []uint64 {
 	for _, e := range o.writes {
 		switch {
 		case lba < e.lba || lba >= e.lba+e.sectors:
-		case !o.mayLose && e.ackedNs < o.cutNs-commitKnownNs:
+		case !o.mayLose && e.ackedNs < o.cutNs-o.unknownNs:
 			values = []uint64{e.value}
 		default:
 			values = append(values, e.value)
@@ -319,7 +359,7 @@ func (o *overwriter) wrote(lba uint64) bool {
 }
 
 func (o *overwriter) mayLoseMap() bool {
-	return o.w.history.exempt.when(lostMap, o.mapped && o.mayLose)
+	return o.w.history.exempt.when(lostMap, o.mapped && o.mixed)
 }
 
 // check reads some sectors, and fails the run if one has a wrong value.

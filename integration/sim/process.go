@@ -313,7 +313,7 @@ func (p *process) ready() {
 		p.w.checks.evictions.event(p, e)
 	}
 	if errors.Is(r.Stop, membership.ErrYielded) && p.current() {
-		p.w.count.hit("node yields")
+		p.w.checks.yields(p)
 		p.after(0, func() { p.h.crashIf(p) }) // its guardian starts it again
 	} else if r.Stop != nil && p.current() {
 		p.w.fail("node %d stops: %v", p.index+1, r.Stop)

@@ -81,7 +81,7 @@ func (w *world) drawRestorePlan() restorePlan {
 	p := restorePlan{
 		restored:  some(pick(r, 1, 1, 1, all/2+1, all-1, all, 1+r.IntN(all))),
 		order:     some(all),
-		gapNs:     pick(r, 0, 100*ms, 3*second, 3*second, 6*second),
+		gapNs:     pick(r, 0, 100*ms, 3*second, lateBootNs, lateBootNs),
 		outage:    pick(r, keepRunning, cutOff, powerFails, powerFails, siteOff),
 		faults:    r.chance(0.5) || w.shape.features.has(featMove|featSpare),
 		partial:   r.chance(0.4),

@@ -42,3 +42,12 @@ func (c *invariants) accuse(p *process, id raid.DiskID) {
 		c.w.fail("false alarm: node %d says that disk %d has lost writes", p.index+1, id)
 	}
 }
+
+// yields checks that a node gives up its log only after some system disk has gone back in time.
+func (c *invariants) yields(p *process) {
+	counts := c.w.count.counts
+	if counts[imageRestored]+counts[imageInRun]+counts[entriesLost] == 0 {
+		c.w.fail("false alarm: node %d yields to another history", p.index+1)
+	}
+	c.w.count.hit("node yields")
+}

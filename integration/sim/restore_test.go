@@ -18,7 +18,7 @@ func restoreStory(t *testing.T, seed uint64, k, m int, plan func(hosts []*host) 
 	script := func(w *world) {
 		p := plan(w.hosts)
 		p.order, p.healed = []*host{w.hosts[1], w.hosts[2], w.hosts[0]}, true
-		p.gapNs = cmp.Or(p.gapNs, 5*second)
+		p.gapNs = cmp.Or(p.gapNs, lateBootNs)
 		w.playRestore(p)
 	}
 	return runSeed(t, seed, options{tweak: tweak, script: script})

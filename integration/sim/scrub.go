@@ -14,7 +14,11 @@ import (
 func (w *world) scrub() {
 	w.rotMuch()
 	w.emptyJournals()
+	w.scrubVolumes()
+}
 
+// scrubVolumes waits for a requested pass over each volume.
+func (w *world) scrubVolumes() {
 	for range 6 { // an owner may change, and the next one not have heard of it
 		for _, mv := range w.newestState().Volumes {
 			if p := w.ownerOf(mv.Data); p != nil && w.scrubOf(mv.Data).Asked == 0 {
