@@ -118,7 +118,7 @@ func (*VolumeCommand) CommandType() string { return "volume" }
 
 func (c *VolumeCommand) needs() Capability {
 	switch {
-	case c.Kind == raid.CmdSalvaged || c.ParityFrom != 0:
+	case c.Kind == raid.CmdSalvaged || c.ParityFrom != 0 || c.Contradicted:
 		return CapSalvage
 	case c.Floor != raid.Floor{} || len(c.RewindTo) > 0:
 		return CapCommitFloors

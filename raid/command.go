@@ -78,6 +78,8 @@ type VolumeCommand struct {
 
 	ParityFrom Seq `json:"parity_from,omitempty"` // with Rewind: as in Volume; level 16
 
+	Contradicted bool `json:"contradicted,omitempty"` // Unsure: as in Volume; level 16
+
 	LostRows uint64 `json:"lost_rows,omitempty"` // Lost
 
 	// Watermarks are those of the disks that an Activate or a Stale leaves out. Level 12.
@@ -125,7 +127,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 	case CmdActivate:
 		return v.activate(c)
 	case CmdUnsure:
-		return v.doubt()
+		return v.doubt(c.Contradicted)
 	}
 	if !v.Active {
 		return nil, ErrNotActive
@@ -231,6 +233,7 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 	}
 	n.Active, n.LastActive, n.Forced, n.Unsure, n.GoneForGood = true, v.Epoch, false, false, nil
 	n.RewindTo, n.Salvage = nil, false // the lost disks are back
+	n.Contradicted = false
 	if n.Swapped {
 		n.moved()
 	}
@@ -249,12 +252,15 @@ func (v *Volume) activate(c VolumeCommand) (*Volume, error) {
 
 // doubt marks the volume as unsure: the on-disk list of an in-sync disk contradicts Members, so
 // Raft has forgotten something.
-func (v *Volume) doubt() (*Volume, error) {
+func (v *Volume) doubt(record bool) (*Volume, error) {
 	if v.Active {
 		return nil, ErrActive
 	}
 	n := v.Clone()
 	n.Unsure = true
+	if !v.Unsure {
+		n.Contradicted = record
+	}
 	n.Ver++
 	return n, nil
 }

@@ -73,8 +73,9 @@ func (v *Volume) Loses(f Fork) bool { return v.Protection(f.Disk).Covers(f, nil)
 
 // acceptsLoss reports whether the next Activate may discard writes at an operator's request. Being
 // unsure is not enough: a disk's image can contradict Raft too, and no operator has seen that.
+// Below feature level 16, only the epochs that a recovery skips tell the two apart.
 func (v *Volume) acceptsLoss() bool {
-	recovered := v.Unsure && v.Epoch >= v.LastActive+skippedEpochs
+	recovered := v.Unsure && !v.Contradicted && v.Epoch >= v.LastActive+skippedEpochs
 	return recovered || v.Forced || len(v.GoneForGood) > 0 || len(v.RewindTo) > 0
 }
 

@@ -115,6 +115,7 @@ const skippedVersions = 1 << 20
 func (v *Volume) Refound(f Found) *Volume {
 	n := v.Clone()
 	n.Unsure, n.Forced, n.Active = true, f.Accepted, false
+	n.Contradicted = false
 	n.Owner, n.OwnerTerm, n.Released = 0, 0, 0
 	n.RewindTo, n.Salvage, n.Fork = nil, false, Fork{}
 	// A disk of a lost recovery must not appear to belong to a later recovery.

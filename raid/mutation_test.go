@@ -9,5 +9,8 @@ import (
 )
 
 func TestMutationsOfProtection(t *testing.T) {
-	rules.Noticed(t, map[string]string{"UNSURE_PROTECTED": "TestWhereProtectionBeginsAfterAnActivate"})
+	rules.Noticed(t, map[string]string{
+		"UNSURE_PROTECTED": "TestWhereProtectionBeginsAfterAnActivate",
+		"UNSURE_RECORDED":  "TestOnlyARecoveryAcceptsALossAfterACancelledRewind",
+	})
 }

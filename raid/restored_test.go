@@ -145,6 +145,19 @@ func TestWhereProtectionBeginsAfterAnActivate(t *testing.T) {
 	}
 }
 
+// A cancelled rewind skips as many epochs as a recovery.
+func TestOnlyARecoveryAcceptsALossAfterACancelledRewind(t *testing.T) {
+	v, _ := cutShort()
+	v.ProtectedFrom, v.Active, v.Epoch = 1, false, v.RewindEpoch()
+	v, err := v.Apply(VolumeCommand{Kind: CmdUnsure, Epoch: v.Epoch, Ver: v.Ver, Contradicted: true})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if v.acceptsLoss() || !v.Refound(Found{}).acceptsLoss() {
+		t.Errorf("a disk's contradiction accepts a loss: %t, or a recovery does not", v.acceptsLoss())
+	}
+}
+
 func TestOnlyADamagedDiskThatIsNotInSyncAwaitsItsWipe(t *testing.T) {
 	for list, want := range map[*InSyncList]bool{
 		nil: false, listAt(4, 0, 1): false, listAt(3, 0, 1): true, listAt(4, 0, 2): true,

@@ -75,6 +75,9 @@ type Volume struct {
 	Unsure bool        `json:"unsure,omitempty"`
 	Hist   []HistRange `json:"hist"` // sorted, disjoint, all closed epochs >= 1
 
+	// Contradicted: a disk has made the volume unsure, and not an operator's recovery. Level 16.
+	Contradicted bool `json:"contradicted,omitempty"`
+
 	GoneForGood DiskSet `json:"gone_for_good,omitempty"` // the next Activate may do without these, on an operator's word: see Force; feature level 7
 	OldData     bool    `json:"old_data,omitempty"`      // with it: stale disks keep what they have where data are lost; until the volume is filled up
 	Holes       bool    `json:"holes,omitempty"`         // it was forced once: rows may have lost more blocks than their parities bear

@@ -10,6 +10,31 @@ import (
 	"clade/store/disktest"
 )
 
+// A takeover waits for absent disks if too many others have been reopened since their last Start.
+func TestAStartEndsTheDoubtAboutAReopenedDisk(t *testing.T) {
+	dev := disktest.New(64<<20, 1)
+	id := store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}
+	store.MustFormat(t, dev, id, store.FormatOptions{JournalBytes: 8 << 20})
+	d := store.MustOpen(t, dev, store.Config{})
+	shards := []raid.ShardRef{{Extent: 0, Gen: 1, Regions: 4}}
+	do := func(r raid.DiskRequest) []raid.DiskReply {
+		r.Env().Vol, r.Env().Disk, r.Env().From = 7, 3, 1
+		return append(d.Step(0, []raid.DiskRequest{r}), d.SyncAll()...)
+	}
+	reopened := func() bool {
+		report := do(&raid.ReqFence{Envelope: raid.Envelope{Epoch: 1}, Shards: shards})[0].Report
+		return report.BootStart != report.BootNow
+	}
+	do(&raid.ReqShards{Shards: shards})
+	do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 1, Stream: 1}})
+	if d = store.MustOpen(t, dev, store.Config{}); !reopened() {
+		t.Fatal("the report hides that the disk was reopened")
+	}
+	if do(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 1, Stream: 2}}); reopened() {
+		t.Fatal("the disk still counts as reopened after a Start")
+	}
+}
+
 func TestALifeOfADisk(t *testing.T) {
 	dev := disktest.New(64<<20, 1)
 	id := store.Identity{Cluster: [16]byte{1}, UUID: [16]byte{2}, Disk: 3}

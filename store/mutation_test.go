@@ -10,9 +10,10 @@ import (
 
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
-		"REPLAY_ABORT": "TestAbortedReplayDamagesNothing",
-		"REPLAY_COPY":  "TestReplayKeepsOnlyUnappliedRecordsInMemory",
-		"A10":          "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
-		"A10_STALE":    "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+		"REPLAY_ABORT":    "TestAbortedReplayDamagesNothing",
+		"REPLAY_COPY":     "TestReplayKeepsOnlyUnappliedRecordsInMemory",
+		"A10":             "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+		"RESTART_CHECKED": "TestAStartEndsTheDoubtAboutAReopenedDisk",
+		"A10_STALE":       "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
 	})
 }

@@ -27,7 +27,7 @@ type fencing struct {
 	floor      raid.Floor   // from Raft; only this one may replace a disk's own check of its fence
 	revealed   raid.Floor   // a later floor that the reports have shown
 	reveals    bool         // see RevealFloors
-	salvages   bool         // see AllowSalvage
+	salvages   bool         // the cluster has feature level 16: see AllowSalvage
 	// While only an operator or a returning disk can help, the reports are renewed at this time.
 	recheckNs int64
 
@@ -174,7 +174,8 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		return nil, ""
 	}
 	if contradicted(v, f.reports) {
-		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: newestList(f.reports).PlacesAfter(v.LastActive)}, ""
+		places := newestList(f.reports).PlacesAfter(v.LastActive)
+		return &raid.VolumeCommand{Kind: raid.CmdUnsure, Places: places, Contradicted: f.salvages}, ""
 	}
 	best, err := reconcile(v, f.reports)
 	if err == nil {

@@ -262,6 +262,9 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 func (o *Owner) copyFailed(c *fillJob) {
 	o.endCopy(c)
 	heard := c.allReplied(&o.shards)
+	if c.damage.reported && !heard && !o.salvaging() { // hosts may never read these blocks
+		o.scrub.suspect(c.key)
+	}
 	// Nothing is marked as lost in order to migrate it (T14).
 	if (c.kind == jobResync && c.join.failed(c.key, heard, o.now)) || (c.kind == jobMigrate && c.move.fails == 1) {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(

@@ -12,7 +12,8 @@ func init() {
 	stories = append(stories, story{"PEER_ACKS", aLostWriteIsFoundWithoutJournals},
 		story{"PEER_ACKS", aTakeoverWaitsForTheOnlyGoodCopy}, story{"PEER_ACKS_ABSENT", aLateLiarIsRebuilt},
 		story{"C15b", anAnsweredWriteSurvivesARebootOfAll}, story{"KEEP_FLAWED", noResyncDependsOnBadBlocks},
-		story{"REPAIR_REPORTED", reportedBlocksAreRebuiltUnread}, story{"AWAIT_BOOT", aTakeoverWaitsForALateMachine})
+		story{"REPAIR_REPORTED", reportedBlocksAreRebuiltUnread}, story{"AWAIT_BOOT", aTakeoverWaitsForALateMachine},
+		story{"REPAIR_AGAIN", aFailedRepairIsRepeated})
 }
 
 // powerCut ends the owner, and reopens all disks. They lose nothing.
@@ -109,6 +110,27 @@ func aTakeoverWaitsForALateMachine(t testing.TB) {
 	tr.takeover()
 	tr.pass(9 * second)
 	tr.heal()
+}
+
+// B is busy when A's block is to be rebuilt.
+func aFailedRepairIsRepeated(t testing.TB) {
+	tr, w := writtenTrace(t)
+	tr.pass(second)
+	tr.applyOn(diskA)
+	tr.powerCut(w)
+	tr.disk(diskA).LoseInPlace(RowKey{}, 1)
+	w = tr.takeover()
+	refusals := 0
+	w.refuse = func(r DiskRequest) bool {
+		busy := is[*ReqRead](r) && r.Env().Disk == diskB && refusals == 0
+		if busy {
+			refusals++
+		}
+		return busy
+	}
+	tr.pass(30 * second)
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
+	w.mustRead(0, 1)
 }
 
 func TestAMachineThatStaysOffDelaysAVolumeByTenSeconds(t *testing.T) {
