@@ -43,6 +43,8 @@ type session struct {
 	then func() // continues the application when its operation has ended; nil: the load is random
 
 	reserveTag [4]byte // of the last request about the reservation
+
+	audited bool // an overwriter judges every sector of the open read
 }
 
 // hungNs is the time without any answer after which an operator at the host closes the device and opens it again. By then the slot may have another
@@ -379,7 +381,7 @@ func (s *session) finished(op *initiator.Op) {
 	s.out = slices.DeleteFunc(s.out, func(o *initiator.Op) bool { return o == op })
 	s.done++
 	s.c.w.stats.ops++
-	if op.Kind == initiator.OpRead && op.Err == nil {
+	if op.Kind == initiator.OpRead && op.Err == nil && !s.audited {
 		for i := range op.Sectors() {
 			if readSector(op.Data[i*sectorBytes:(i+1)*sectorBytes], uint64(position(s.vol.slot)),
 				op.LBA+uint64(i)) == valueTorn {

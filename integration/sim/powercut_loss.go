@@ -97,6 +97,9 @@ func (c *lossyCut) needsScrub() bool {
 
 // mixesMoments reports whether the blocks of a volume, or of its origin, may be of different times.
 func (c *lossyCut) mixesMoments(v *membership.Volume) bool {
+	if v == nil { // a flattened clone may outlive its origin
+		return false
+	}
 	inherits := v.Origin != nil && c.mixesMoments(c.w.newestState().Volume(v.Origin.Parent))
 	return v.Data.Salvages > 0 || c.hidesBlocks() || inherits
 }
@@ -365,8 +368,10 @@ func (o *overwriter) mayLoseMap() bool {
 // check reads some sectors, and fails the run if one has a wrong value.
 func (o *overwriter) check(first, sectors uint64) error {
 	op := o.s.readOf(first, sectors)
+	o.s.audited = true
 	o.s.begin(op)
 	o.awaitAnswers()
+	o.s.audited = false
 	salvaged := o.w.newestState().Slot(o.s.vol.slot).Data.Salvages > 0
 	for lba := first; lba < first+sectors && op.Err == nil; lba++ {
 		if salvaged && o.wrote(lba) && o.mayLoseMap() {
