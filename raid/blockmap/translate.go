@@ -68,9 +68,6 @@ func (m *Map) write(o *op) bool {
 		if x.baseLeaf != nil && x.leaves {
 			m.Clone.unlink(x.baseLeaf, x.l)
 		}
-		if x.lost && m.head.lost.live > 0 {
-			m.head.lost.live--
-		}
 		switch {
 		case x.mine && !x.zeros:
 			m.cfg.Guard.Require(m.space.allocatable(x.place), "data never overwrites a fixed block of the map")

@@ -140,6 +140,9 @@ func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
 		above, slot = m.cache.get(place), m.shape.index(d, l)
 		ptr = above.entry(slot)
 	}
+	if ptr.lost() && m.head.lost.live > 0 {
+		m.head.lost.live--
+	}
 	above.setEntry(slot, e)
 	m.change.touch(above)
 }

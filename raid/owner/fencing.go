@@ -194,11 +194,10 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		}
 		return nil, releaseWhy
 	}
-	f.why = ""
+	f.why, f.behind = "", nil
 	if !v.CutoverDisks().SubsetOf(best.f) {
 		return nil, "the destination disk of a migration has lost data"
 	}
-	f.behind = nil
 	if absent := f.awaitedAfterBoot(v, best, asked.Minus(heard)); len(absent) > 0 && waited < bootWaitNs {
 		f.why = "its disks have just been opened, and it waits a few seconds for " + absent.Text()
 		return nil, ""

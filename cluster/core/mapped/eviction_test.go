@@ -14,7 +14,8 @@ func (unopened) Opened() bool { return false }
 
 func TestAnUnavailableMemberDoesNotBlockItsGroupForever(t *testing.T) {
 	node := NewNode(Config{})
-	v := &Volume{Map: &Map{}, Space: &wire.PoolReport{Evicting: &membership.SetID{1}}, node: node, front: unopened{}}
+	evicting := wire.SetEvictions{Evicting: &membership.SetID{1}}
+	v := &Volume{Map: &Map{}, Space: &wire.PoolReport{SetEvictions: evicting}, node: node, front: unopened{}}
 	for _, nowNs := range []int64{second, EvictionPatienceNs + second} {
 		node.Tick(nowNs)
 		v.Maintain()

@@ -28,10 +28,10 @@ type VolumeSpace struct {
 	// schedule, and space for all of its size.
 	Safe bool `json:"safe"`
 	Full bool `json:"full"` // writes that need space wait, and fail after two minutes
-	// Unreadable, because a salvage has lost a part of the block map.
-	LostBytes uint64 `json:"lost_bytes,omitempty"`
 	// Until then, if all volumes continue growing as they did recently; missing: it does not grow.
 	DaysLeft float64 `json:"days_left,omitempty"`
+	// Unreadable, because a salvage has lost a part of the block map.
+	LostBytes uint64 `json:"lost_bytes,omitempty"`
 
 	Snapshots int           `json:"snapshots"`
 	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
@@ -49,8 +49,13 @@ type VolumeSpace struct {
 	scheduled, dayOld int    // as in wire.PoolReport
 	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
 	replicaGroup      string // name of its group, if only the retention can delete its recovery points
-	rackBound         bool   // it would have more space if its shards could share a rack
-	rackUneven        bool   // its domain is the rack, and some rack has several machines
+	racks             rackLimits
+}
+
+// rackLimits says how racks limit a volume's space.
+type rackLimits struct {
+	bound  bool // it would have more space if its shards could share a rack
+	uneven bool // its domain is the rack, and some rack has several machines
 }
 
 // When status warns of a volume's space.
@@ -106,8 +111,8 @@ func (s *Status) addSpace(w *View) {
 		if v.Domain == membership.DomainRack {
 			sharing := *v
 			sharing.Domain = membership.DomainMachine
-			x.rackBound = sharing.PoolHeadroomIn(w.State, space, works)<<20 > more
-			x.rackUneven = sharing.Domain.Kind().Count(space) > v.Domain.Kind().Count(space)
+			x.racks.bound = sharing.PoolHeadroomIn(w.State, space, works)<<20 > more
+			x.racks.uneven = sharing.Domain.Kind().Count(space) > v.Domain.Kind().Count(space)
 		}
 		if g := w.State.Groups.Of(v.ID()); g != nil && p.Replication.KeepsSets() {
 			x.replicaGroup = g.Name
@@ -171,10 +176,10 @@ func (s *Status) poolProblems() {
 		} else if r.Snapshots > 0 {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
-		if r.rackBound {
+		if r.racks.bound {
 			do += ". Each shard needs a rack of its own, so add the disks to the fullest racks" +
 				v.Domain.SpreadAdvice(v.Address)
-		} else if r.rackUneven {
+		} else if r.racks.uneven {
 			do += ". Each shard needs free space in a rack of its own. To need it only on a machine of its own, " +
 				"which may take fewer new disks: " + refusal.Command("volume", "domain", v.Address, "machine")
 		}

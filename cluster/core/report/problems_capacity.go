@@ -39,7 +39,7 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 			humanize.IBytes(c.UnusableBytes), c.Layout)
 	}
 	for i := range s.Volumes {
-		if v := &s.Volumes[i]; v.Space != nil && v.Space.rackBound && (class == "" || v.Class == class) {
+		if v := &s.Volumes[i]; v.Space != nil && v.Space.racks.bound && (class == "" || v.Class == class) {
 			do += v.Domain.SpreadAdvice(v.Address)
 			break
 		}

@@ -135,6 +135,12 @@ type Schedule struct {
 // Off reports whether the schedule takes no snapshots.
 func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
 
+// SetEvictions is the part of a PoolReport about group snapshots that give way to hosts' writes.
+type SetEvictions struct {
+	Evicting *membership.SetID  `json:",omitempty"` // a set of its group that it is deleting for lack of space
+	Evicted  []membership.SetID `json:",omitempty"` // such sets of other members, whose blocks it has freed
+}
+
 // PoolReport is what the owner of a volume that is thin, or has had snapshots, knows of its space.
 type PoolReport struct {
 	Bytes     uint64   // of the pool, for data and the map
@@ -162,8 +168,7 @@ type PoolReport struct {
 
 	BackupExpendable bool `json:",omitempty"` // it has a snapshot for backups that is worth deleting
 
-	Evicting *membership.SetID  `json:",omitempty"` // a set of its group that it is deleting for lack of space
-	Evicted  []membership.SetID `json:",omitempty"` // such sets of other members, whose blocks it has freed
+	SetEvictions
 
 	Holds []Holding `json:",omitempty"` // in the order of release
 
