@@ -70,9 +70,9 @@ func newGatewaySite(s *sharedSite, names ...string) *gatewaySite {
 func (g *gatewaySite) onController(script string) string {
 	g.t.Helper()
 	began := time.Now()
+	path := filepath.Dir(built(g.t)) + ":" + os.Getenv("PATH")
 	out, err := output(within(g.t, 40*time.Minute), g.dir, "ip", "netns", "exec", g.lab.RouterNamespace(),
-		"env", "LC_ALL=C.UTF-8", "CLADE_DIR="+g.lab.DataDir("n1"), "PATH="+filepath.Dir(built(g.t))+":"+os.Getenv("PATH"),
-		"sh", "-ec", script)
+		"env", "LC_ALL=C.UTF-8", "CLADE_DIR="+g.lab.DataDir("n1"), "PATH="+path, "sh", "-ec", script)
 	g.t.Logf("controller, %.0f s# %s\n%s", time.Since(began).Seconds(), script, out)
 	must(g.t, err)
 	return out

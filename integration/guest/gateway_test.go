@@ -145,9 +145,10 @@ func (g *gatewaySite) connectClient(password string) {
 		"\n! iscsiadm -m session", g.client)
 	login = strings.Replace(login, "ChangeThisSecret", password, 1)
 	g.each(login+"\nuntil [ -b /dev/sda ]; do sleep 1; done", g.client)
+	asSecond := strings.NewReplacer("-m node", "-m node -I second", "-m discovery", "-m discovery -o new -I second")
 	g.each(`iscsiadm -m iface -I second -o new
 		iscsiadm -m iface -I second -o update -n iface.initiatorname -v iqn.2026-01.com.example:client2
-		`+strings.NewReplacer("-m node", "-m node -I second", "-m discovery", "-m discovery -o new -I second").Replace(login)+`
+		`+asSecond.Replace(login)+`
 		until [ -b /dev/sdb ]; do sleep 1; done`, g.client)
 	g.follow("nfs", "mount -o", g.client)
 }
