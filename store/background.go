@@ -59,7 +59,7 @@ func (d *Disk) BeginBackground(nowNs int64) (more bool, job *SyncJob, err error)
 	quietNs := nowNs - max(d.lastNs, d.busy.ns)
 	idle := quietNs >= d.idleAfterNs()
 	reading := d.regionsOn(idle) || making || closing
-	if d.applier.job != nil || nowNs < d.applier.pauseNs {
+	if d.applier.job != nil || nowNs < d.applier.pauseNs || (!full && d.checkpointGoesFirst()) {
 		return reading, nil, nil
 	}
 	if err := d.copyBacklog(); err != nil {

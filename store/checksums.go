@@ -115,6 +115,9 @@ func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, data []by
 	if p.bad {
 		c.distrust(p)
 	}
+	if !p.dirty {
+		c.vols.pacing.replay.countPage(c.nowNs - p.changedNs)
+	}
 	p.store(block, sum, data)
 	p.changedNs = c.nowNs
 	p.rseq = max(p.rseq, rseq)

@@ -27,6 +27,10 @@ type Config struct {
 	Progress   Progress    // of Open; may be nil
 	Reserve    Reserve     // limits the memory of Open; may be nil
 
+	// Clock returns nanoseconds, with which Open notices a slow device: see journalsearch.go. If it
+	// is nil, the device counts as fast.
+	Clock func() int64
+
 	justFormatted bool // see FinishFormat
 }
 

@@ -8,13 +8,13 @@
 //	journal     journal.go, entry.go, record.go, overlay.go, quota.go, quotashares.go, syncjob.go
 //	write-back  background.go, writeback.go, checkpoints.go, resync.go, resyncprogress.go
 //	hard disks  harddisk.go, parking.go, replaybudget.go
-//	overload    pacing.go, speed.go, readqueue.go
+//	overload    pacing.go, replaycost.go, speed.go, readqueue.go
 //	write once  longwrites.go, regionmove.go, freechunks.go
 //	reads       read.go, asyncread.go, checksums.go, page.go, pageloads.go, regionscan.go
 //	allocation  volume.go, volumeset.go, shards.go, shard.go, shardinit.go, space.go, blank.go,
 //	            capacity.go
 //	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
-//	recovery    open.go, replaymemory.go, check.go, salvage.go, survey.go
+//	recovery    open.go, journalsearch.go, replaymemory.go, check.go, salvage.go, survey.go
 //	power cuts  peeracks.go, recentwrites.go, verifyrecent.go, appendix.go
 //	identity    signature.go, partitions.go, multipath.go
 //	blocking    nonblocking.go says which callers may wait for the device
@@ -66,6 +66,9 @@
 //	   from 8 on                 40  crc of the group      52  seq of the older checkpoint u32
 //	8  uuid [16]                     before u32            56  XXH3 of the blocks, each seeded
 //	                                                           by that of those before it; 0: not known
+//
+// Format writes a mark at every 8 MiB of the journal: a page with the magic "CLJM", and the uuid at
+// offset 8. Groups overwrite the marks, and older releases ignore them.
 //
 // Page:
 //
@@ -147,6 +150,8 @@
 //	    has left the cache.
 //	S25 A drive may ignore flushes, and so break all of these rules. Open then finds what is
 //	    missing, or calls the volumes damaged (docs/dev/power-cuts.md).
+//	S26 Groups follow each other without gaps, except before the journal's end. So no later group
+//	    lies beyond an older one, or beyond a mark of Format (journalsearch.go).
 //
 // # Long work
 //

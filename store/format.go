@@ -63,6 +63,7 @@ func Format(dev device.Device, id Identity, opt FormatOptions) error {
 	s.imageLen, s.imageCRC, s.tail.lsn = uint32(len(img)), raid.ChecksumOf(img), 1
 	zero := make([]byte, pageBytes)
 	writes := []patch{{0, zero}, {pageBytes, zero}, {s.imageAt(0), wholePages(img)}, {s.journalOffset(), zero}}
+	writes = append(writes, s.journalMarks()...)
 	if places := s.mirrorPlaces(); places != nil {
 		writes = append(writes, patch{places[s.seq%2], encodeMirror(s, img)})
 	}

@@ -83,6 +83,7 @@ type journal struct {
 type journalRecovery struct {
 	patient  bool // what cannot be read now is not given up
 	progress Progress
+	clock    func() int64 // Config.Clock
 
 	lostCheckpoints bool                 // a group needs a later checkpoint than the disk has
 	mismatched      map[*raid.Block]bool // the first blocks of long writes that do not match their hashes
@@ -436,45 +437,4 @@ func (j *journal) parse(h *header, blocksAt int64) (entries []entry, ok bool, er
 		}
 	}
 	return entries, h.hash == 0 || h.hash == hash, nil
-}
-
-// laterThan reports whether the journal holds a valid group which proves that groups after lsn had been synced: a later group of the same life, as at
-// most one group is not synced (S1), or any group of a later life, as a life begins with a durable checkpoint (S10), so the newest superblock must be
-// lost. Unreadable pages prove nothing, since most of the journal is free space; their number is returned. The next life gets a higher number than
-// all that were found, so that it does not take their groups for its own.
-//
-// Damage may have any length, so all space after the head is searched. Only the groups from tail to
-// head are skipped, which the caller has read.
-func (j *journal) laterThan(lsn uint64) (later bool, unread int) {
-	const chunk = 1 << 20
-	b, release := device.Scratch(chunk)
-	defer release()
-	mine := j.incarnation
-	for done := j.used(); done < j.size; {
-		off := (j.tail.off + done) % j.size
-		part := b[:min(chunk, j.size-off, j.size-done)]
-		done += int64(len(part))
-		j.recovery.progress.journalRead(done, j.size)
-		// Bypass the page cache: the journal holds up to 1 GiB, and is read only once.
-		each := device.ReadPast(j.dev, part, j.base+off) != nil
-		for at := 0; at < len(part); at += pageBytes {
-			page := part[at : at+pageBytes]
-			if each && device.ReadFull(j.dev, page, j.base+off+int64(at)) != nil {
-				unread++
-				continue
-			}
-			incarnation := binary.LittleEndian.Uint64(page[24:])
-			if incarnation < mine || (incarnation == mine && binary.LittleEndian.Uint64(page[32:]) <= lsn) {
-				continue // reading the rest of each old group's meta part would cost a seek
-			}
-			h, whole, err := j.parseHeader(page, off+int64(at))
-			if err != nil {
-				continue // its other pages are counted where they lie
-			}
-			if whole {
-				later, j.incarnation = true, max(j.incarnation, h.incarnation)
-			}
-		}
-	}
-	return later, unread
 }

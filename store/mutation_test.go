@@ -15,5 +15,7 @@ func TestMutations(t *testing.T) {
 		"A10":             "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
 		"RESTART_CHECKED": "TestAStartEndsTheDoubtAboutAReopenedDisk",
 		"A10_STALE":       "TestAQuotaFallsOnlyWhenItsOwnerConfirms",
+		"SEARCH_WRAP":     "TestTheSearchForLaterGroups",
+		"SEARCH_PROOF":    "TestTheSearchForLaterGroups",
 	})
 }

@@ -183,6 +183,7 @@ func load(dev device.Device, cfg Config) (*Disk, *imageState, error) {
 		d.vols.pacing.allowed = cfg.Pacing
 		d.vols.budget.limitNs = cmp.Or(cfg.ReplayNs, defaultReplayNs)
 		d.jrn.recovery.progress = cfg.Progress
+		d.jrn.recovery.clock = cfg.Clock
 		d.jrn.memory = cfg.Reserve
 		d.streamless = d.vols.keepHeld(readHeld(dev, s))
 		d.adoptAppendix(appendix)
@@ -237,8 +238,11 @@ func (d *Disk) replay(img *imageState) (damaged bool, err error) {
 	if d.cfg.justFormatted {
 		return false, nil
 	}
-	later, _ := d.jrn.laterThan(p.lsn)
-	if later || p.lsn <= img.lsn || len(img.alive) > 0 { // or records that the checkpoint relies on are missing
+	if p.lsn <= img.lsn || len(img.alive) > 0 { // records that the checkpoint relies on are missing
+		_, _ = d.jrn.laterThan(p.lsn)
+		return true, nil
+	}
+	if !d.jrn.tornAt(p.lsn) {
 		return true, nil
 	}
 	d.vols.parkAgain(last)

@@ -11,10 +11,10 @@ import (
 // (parking.go), and releases them at the rate of write-back. Hard disks always park, and use a
 // model of their seeks instead of measurements (replaybudget.go).
 
-// Records for a quarter of Config.ReplayNs may wait in memory, as they may be overwritten. Half as
-// many again are released ahead of write-back.
-func (vs *volumes) lazyNs() int64     { return vs.budget.limitNs / 4 }
-func (vs *volumes) headroomNs() int64 { return vs.lazyNs() / 2 }
+// Records for an eighth of Config.ReplayNs are released ahead of write-back. Up to twice as many
+// wait in memory, as they may be overwritten. That is unlikely if they share few checksum pages.
+func (vs *volumes) headroomNs() int64 { return vs.pacing.writeBackNs(vs.budget.limitNs / 8) }
+func (vs *volumes) lazyNs() int64     { return vs.pacing.writeBackNs(2 * vs.headroomNs()) }
 
 // The amounts below are times at the device's measured rate.
 const (
@@ -55,7 +55,7 @@ type pacing struct {
 	journal   rateMeter
 	writeBack rateMeter
 	job       jobWatch
-	replayNs  int64 // time spent on write-back since the last checkpoint began
+	replay    replayCost
 }
 
 // AllowPacing sets Config.Pacing of an open disk.
@@ -95,6 +95,9 @@ func (d *Disk) measureGroup(g *group, tookNs int64) {
 		bytes += int64(len(g.entries[i].data())) * raid.BlockBytes
 	}
 	d.vols.load.count(1+len(g.job.beside), bytes+pageBytes)
+	if len(g.job.beside) > 0 {
+		d.vols.pacing.replay.longNs += 2 * tookNs // a recovery reads long writes, and copies them (S22)
+	}
 	if bytes < measuredBytesMin {
 		return
 	}
@@ -117,7 +120,7 @@ func (d *Disk) measureWriteBack(ended bool) {
 	}
 	if p.job.total.bytes >= measuredBytesMin {
 		p.writeBack.add(done)
-		p.replayNs += done.ns
+		p.replay.blocksNs += done.ns
 	}
 	switch {
 	case !p.on:
@@ -186,11 +189,10 @@ func (d *Disk) releasedBytes() int64 {
 }
 
 // pacedCheckpointDue reports whether a recovery would take long, or the journal needs whatever can
-// be freed. A recovery repeats the write-back since the last complete checkpoint began, and also
-// reads and writes each block's checksum page.
+// be freed.
 func (d *Disk) pacedCheckpointDue() bool {
 	p, j := &d.vols.pacing, &d.jrn
-	if p.replayNs > d.vols.budget.limitNs/4 {
+	if p.replayNs()+p.replay.longNs > d.vols.budget.limitNs*7/16 {
 		return true
 	}
 	return p.on && j.crowded() && j.used()-j.distance(j.oldestStart()) >= j.size/16

@@ -74,6 +74,7 @@ func (l *pageLoads) read(dev device.Device, steps *atomic.Int64) {
 func (c *checksums) adoptLoads(l *pageLoads) {
 	c.vols.load.count(l.fetched, int64(l.fetched)*2*pageBytes)
 	c.countMisses(l.fetched)
+	c.vols.pacing.replay.pages -= int64(l.fetched) // the job's time includes these reads
 	for i := range l.list {
 		if p := l.list[i].page; p != nil {
 			c.adopt(p, l.written)

@@ -79,6 +79,23 @@ func (s *blockBits) runs(yield func(first, count uint32) bool) {
 	}
 }
 
+// spans is like runs, but includes the gaps that are cheaper to read than to skip.
+func (s *blockBits) spans(yield func(first, count uint32) bool) {
+	var from, to uint32
+	for first, count := range s.runs {
+		if to > 0 && first-to > blocksPerRequest && !yield(from, to-from) {
+			return
+		}
+		if to == 0 || first-to > blocksPerRequest {
+			from = first
+		}
+		to = first + count
+	}
+	if to > 0 {
+		yield(from, to-from)
+	}
+}
+
 // fingerprint combines a block's checksum with its last bytes. All versions of a block that ends
 // with its own CRC32C, as those of ext4's directories do, have the same checksum.
 func fingerprint(data []byte, sum uint32) uint32 {

@@ -8,7 +8,7 @@ import (
 )
 
 const (
-	// defaultReplayNs is the default of Config.ReplayNs. Reading the largest journal adds 7 s.
+	// defaultReplayNs is the default of Config.ReplayNs. Verifying the last writes adds 6 s.
 	defaultReplayNs = 8_000_000_000
 	// One batch is released ahead of write-back, so owners get credit in such steps.
 	batchesPerBudget = 8
@@ -77,7 +77,7 @@ func (vs *volumes) checkpointDue() bool {
 func (vs *volumes) checkpointBegins() {
 	vs.budget.sinceCut = footprint{}
 	vs.budget.wrote = false
-	vs.pacing.replayNs = 0
+	vs.pacing.checkpointBegins()
 	if !vs.hardDisk {
 		return
 	}

@@ -44,6 +44,14 @@ func (m *rateMeter) bytesIn(ns int64) int64 { return m.scale(m.last.bytes, ns) }
 // requestsIn returns how many small requests the device handles in ns.
 func (m *rateMeter) requestsIn(ns int64) int64 { return m.scale(m.last.requests, ns) }
 
+// timeOf returns how long the device takes for small requests, or 0 if that is unknown.
+func (m *rateMeter) timeOf(requests int64) int64 {
+	if m.last.requests == 0 {
+		return 0
+	}
+	return requests * (m.last.ns / m.last.requests)
+}
+
 func (m *rateMeter) scale(amount, ns int64) int64 {
 	if m.last.ns == 0 || amount == 0 {
 		return unmeasured

@@ -75,6 +75,7 @@ func (c *checksums) verifyRecent() {
 		unrecorded := c.restorePage(p, r)
 		if !p.bad {
 			c.verifyBlocks(p, r, check, unrecorded)
+			c.adopt(p, c.written) // the replay may need it
 		}
 	}
 }
@@ -82,7 +83,7 @@ func (c *checksums) verifyRecent() {
 func (c *checksums) prefetchRecent(r recentRegion) {
 	device.Prefetch(c.dev, c.super.pageOffset(r.chunk, 0), 2*pageBytes)
 	blocks := r.blocksWhere(pageChange.dataIsRecent)
-	for first, count := range blocks.runs {
+	for first, count := range blocks.spans {
 		device.Prefetch(c.dev, c.super.blockOffset(r.chunk, first), int64(count)*raid.BlockBytes)
 	}
 }
@@ -134,7 +135,7 @@ func (c *checksums) verifyBlocks(p *page, r recentRegion, check, unrecorded bloc
 	for i := range check {
 		check[i] |= unrecorded[i]
 	}
-	for first, count := range check.runs {
+	for first, count := range check.spans {
 		b := make([]byte, count*raid.BlockBytes)
 		var unread []bool
 		if device.ReadFull(c.dev, b, c.super.blockOffset(r.chunk, first)) != nil {
@@ -142,7 +143,8 @@ func (c *checksums) verifyBlocks(p *page, r recentRegion, check, unrecorded bloc
 		}
 		for i := range count {
 			block, data := first+i, b[i*raid.BlockBytes:][:raid.BlockBytes]
-			if unread == nil || !unread[i] || unrecorded.has(block) { // a read error is no lost write
+			wasRead := unread == nil || !unread[i] // a read error is no lost write
+			if unrecorded.has(block) || (wasRead && check.has(block)) {
 				c.verifyBlock(p, blockPrint{block, want[block]}, data, unrecorded.has(block))
 			}
 		}

@@ -141,7 +141,8 @@ func (p *applier) begin(n int, recordsFirst bool) (*SyncJob, error) {
 // in memory while requests come, as these wait for it; more if much has piled up. A hard disk
 // takes all that was released, in one sweep.
 func (p *applier) piece(idle, full bool) int {
-	most := min(max(p.vols.pacing.writeBack.bytesIn(pieceNs)/raid.BlockBytes, 2*device.PlacesMax), applyBlocks)
+	most := p.vols.pacing.writeBack.bytesIn(p.vols.pacing.writeBackNs(pieceNs)) / raid.BlockBytes
+	most = min(max(most, 2*device.PlacesMax), applyBlocks)
 	switch {
 	case p.vols.hardDisk:
 		return math.MaxInt

@@ -1,6 +1,7 @@
 package disktest
 
 import (
+	"math/rand/v2"
 	"slices"
 	"testing"
 	"time"
@@ -13,13 +14,15 @@ import (
 // cappedRig drives a cloud disk in virtual time.
 type cappedRig struct {
 	*hardRig
-	caps device.Caps
+	caps         device.Caps
+	offersPerJob int
 }
 
 var fastDisk = device.Caps{IOPS: 200_000, BytesPerSecond: 2e9}
 
 func newCappedRig(t testing.TB, journalBytes int64, volumes raid.VolumeID) *cappedRig {
-	c := &cappedRig{&hardRig{medium: New(2<<40, 1), owners: map[raid.VolumeID]*hardOwner{}, pacing: true}, fastDisk}
+	c := &cappedRig{caps: fastDisk, offersPerJob: 4}
+	c.hardRig = &hardRig{medium: New(2<<40, 1), owners: map[raid.VolumeID]*hardOwner{}, pacing: true}
 	model := device.NewVirtualCapped(c.medium, func() device.Caps { return c.caps })
 	c.model = model
 	c.start(t, model, journalBytes, volumes)
@@ -38,7 +41,7 @@ func (c *cappedRig) run(job *store.SyncJob) {
 
 // round writes several groups for each job of write-back, as a device with one queue does.
 func (c *cappedRig) round(offer func()) {
-	for range 4 {
+	for range c.offersPerJob {
 		offer()
 		for i := 0; i < 2 && c.disk.SyncWanted(); i++ {
 			c.run(c.disk.BeginSync())
@@ -119,6 +122,7 @@ func hostsContinueWhileAnExcessDrains(t testing.TB) {
 		c.run(c.disk.BeginSync())
 	}
 	c.offer(1, raid.BlocksPerRegion/2, sequential())
+	c.offersPerJob = 1 // four would write so many pages that a pause is measured 0.8 s too long
 	if pause := c.load(15*time.Second, func() { c.offer(1, 32, next) }); pause > 2*time.Second {
 		t.Fatalf("writes pause for %v", pause)
 	}
@@ -171,23 +175,25 @@ func uncommittedRecordsDoNotBlock(t testing.TB) {
 
 func TestACappedDiskRecoversQuickly(t *testing.T) { cappedDiskRecoversQuickly(t) }
 
-// The disk accepts a large backlog before it knows its speed, after each recovery too. Whatever the
-// backlog, a recovery reads the whole journal, and verifies the last 6 s of writes.
+// The disk accepts a large backlog before it knows its speed, after each recovery too. The more
+// regions there are, the more checksum pages a recovery has to read and write.
 func cappedDiskRecoversQuickly(t testing.TB) {
 	for _, x := range []struct {
-		journalMiB, iops int64
-		blocks           int // of each record
-		limit            time.Duration
-	}{{64, 200, 2, 15 * time.Second}, {256, 400, 64, 15 * time.Second}, {64, 100, 64, 20 * time.Second}} {
-		c := newCappedRig(t, x.journalMiB<<20, 1)
+		iops    int64
+		blocks  int // of each record
+		regions uint32
+	}{{200, 2, 100}, {400, 64, 100}, {100, 64, 400}, {100, 16, 100_000}, {400, 64, 100_000}} {
+		c := newCappedRig(t, 1<<30, 1)
 		c.caps = device.Caps{IOPS: x.iops}
-		next := scattered()
-		write := func() { c.offer(1, x.blocks, func() uint32 { return next() % (100 * 256 * raid.BlocksPerRegion) }) }
+		rng := rand.New(rand.NewPCG(1, 1))
+		write := func() { c.offer(1, x.blocks, func() uint32 { return rng.Uint32N(x.regions * raid.BlocksPerRegion) }) }
+		var longest time.Duration
 		for _, seconds := range []time.Duration{23, 17, 11, 29} {
 			c.load(seconds*time.Second, write)
-			if took := c.timed(c.reopen); took > x.limit {
-				t.Fatalf("%+v: recovery takes %v", x, took)
-			}
+			longest = max(longest, c.timed(c.reopen))
+		}
+		if t.Logf("%+v: the longest recovery takes %v", x, longest); longest > 15*time.Second {
+			t.Fatal("that is too long")
 		}
 		c.verify()
 	}

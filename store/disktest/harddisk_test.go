@@ -64,6 +64,7 @@ func (h *hardRig) reopen() {
 		before = h.disk.Inspect(nil)
 	}
 	h.disk = h.opened(store.Config{HardDisk: !h.pacing, Pacing: h.pacing, Format: store.FormatLong,
+		Clock:    func() int64 { return int64(h.model.Used().Busy) },
 		Progress: func(percent int) { h.progress = append(h.progress, percent) }})
 	for i, v := range h.disk.Inspect(nil) {
 		if v.Applied < before[i].Applied {
@@ -207,7 +208,7 @@ func recoversQuickly(t testing.TB) {
 			h.turn()
 		}
 		longest = max(longest, h.timed(h.reopen))
-		if longest > 24*time.Second { // 17 s for the replay, and 7 s to verify the last writes
+		if longest > 15*time.Second {
 			t.Fatalf("recovery takes %v", longest)
 		}
 		if !slices.IsSorted(h.progress) || !slices.Contains(h.progress, 50) || slices.Max(h.progress) > 99 {

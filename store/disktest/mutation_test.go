@@ -119,6 +119,7 @@ func TestMutations(t *testing.T) {
 		{"PACED_PAGES", cappedDiskSlowsOwnersDown},
 		{"PACED_EXCESS", cappedDiskRecoversQuickly},
 		{"PACED_REPLAY", cappedDiskRecoversQuickly},
+		{"PACED_CHECKPOINT", cappedDiskRecoversQuickly},
 		{"PACED_REMEASURE", newCapIsNoticedSoon},
 		{"PACED_QUOTA", cappedDiskKeepsGroupsShort},
 		{"PACED_STREAMS", cappedDiskStreams},

@@ -323,7 +323,7 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 	memory, cache := m.opt.Config.Share(len(membership.Machines(m.opt.Node.State().Nodes).With(m.opt.ID.Node)))
 	cfg := store.Config{Node: m.opt.ID.Node, BootID: m.opt.BootID, CacheBytes: int(m.opt.Config.Cache.Disk), LateBytes: m.lateBytes(cache),
 		KeptBytes: int64(memory) / 2 / int64(len(m.policy.Disks)), AttachGen: o.Identity.AttachGen, Patient: o.Patient,
-		Format: m.opt.Node.State().DiskFormat()}
+		Format: m.opt.Node.State().DiskFormat(), Clock: clock.BootNs}
 	if o.Renamed {
 		cfg.Identity = &o.Identity
 	}
