@@ -17,7 +17,7 @@ import (
 // batches cover that case (docs/dev/power-cuts.md).
 
 const (
-	// A disk is slow if it takes longer to read a MiB. A fast one reads the largest journal in 2.6 s.
+	// A disk is slow if it takes longer to read a MiB. Others search 1 GiB within 2.6 s.
 	slowMiBNs = 2_500_000
 	// Every disk searches this far. Format puts a mark at each multiple, because a new journal has
 	// no old groups.
