@@ -9,8 +9,9 @@ import (
 )
 
 // ansibleSettings makes Ansible reach the guests as root. The node's commands run locally.
-const ansibleSettings = `export ANSIBLE_HOME=$PWD/ansible ANSIBLE_PIPELINING=1 ANSIBLE_REMOTE_USER=root ANSIBLE_TIMEOUT=120 \
-	ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3 ANSIBLE_SSH_COMMON_ARGS="-F $PWD/ssh/config -i $PWD/ssh/id_ed25519"
+const ansibleSettings = `export ANSIBLE_HOME=$PWD/ansible ANSIBLE_PIPELINING=1 ANSIBLE_REMOTE_USER=root \
+	ANSIBLE_TIMEOUT=120 ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3 \
+	ANSIBLE_SSH_COMMON_ARGS="-F $PWD/ssh/config -i $PWD/ssh/id_ed25519"
 `
 
 func TestThePlaybookForGateways(t *testing.T) {
@@ -23,7 +24,8 @@ func TestThePlaybookForGateways(t *testing.T) {
 	page := g.page("gateways").With("\nn1\n", "\nn1 ansible_connection=local ansible_become=false\n",
 		"gw1 gateway_address", "gw1 ansible_host=10.0.2.11 gateway_address",
 		"gw2 gateway_address", "gw2 ansible_host=10.0.2.12 gateway_address")
-	inventory := gatewayExamples.Replace(regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(page.String())[1])
+	example := regexp.MustCompile("(?s)```ini\n(.*?)```").FindStringSubmatch(page.String())[1]
+	inventory := gatewayExamples.Replace(example)
 	onlyISCSI := regexp.MustCompile("(?m)^nfs_.*\n").ReplaceAllString(inventory, "")
 
 	g.play(strings.Replace(inventory, "files:", "lun0:", 1), "each volume once")
