@@ -136,8 +136,7 @@ mutations: ## Simulation: check that a test fails without each protocol rule (PK
 	  $(or $(PKG),$$(git grep -l '^func Test.*Mutation' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)) \
 	  -run 'Mutation$(if $(RULE),/^$(RULE)$$)' $(ARGS)
 
-mutate: ## Everyday: list the conditions that no test checks (PKG=./membership, or REF=commit)
-	@[ -n "$(PKG)$(REF)" ] || { echo "which code? make mutate PKG=./membership, or make mutate REF=HEAD"; exit 2; }
+mutate: ## Everyday: list the conditions that no test checks (a sample, PKG=./membership, or REF=commit)
 	$(GO) run ./integration/mutate $(if $(REF),-since "$(REF)") $(ARGS) $(PKG)
 
 FUZZED ?= $$(git grep -l '^func Fuzz' -- '*_test.go' | sed 's,^,./,' | xargs dirname | sort -u)

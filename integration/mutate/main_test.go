@@ -22,7 +22,7 @@ func TestWhichConditionsAreMutated(t *testing.T) {
 		`if !g.Assert(a && b, "") {}`: "",
 		`if a {} else if b {}`:        "false: a, false: b",
 	} {
-		_, mutants, err := instrument("p.go", []byte("package p; func f() {"+body+"}"), 1)
+		mutants, err := parseMutants("p.go", []byte("package p; func f() {"+body+"}"), 1)
 		var got []string
 		for _, m := range mutants {
 			_, change, _ := strings.Cut(m.String(), "always ")
@@ -42,6 +42,22 @@ func TestSamplesDependOnlyOnTheSeed(t *testing.T) {
 	first := sample(all, 10, 1)
 	if len(first) != 10 || !slices.Equal(first, sample(all, 10, 1)) || slices.Equal(first, sample(all, 10, 2)) {
 		t.Errorf("sample: %v", first)
+	}
+}
+
+func TestEachPackageIsSampledAndWeightedByItsSize(t *testing.T) {
+	all := make([]mutant, 100)
+	for i := range all {
+		all[i].start.Filename = "large/a.go"
+	}
+	all[0].start.Filename, all[1].start.Filename = "small/a.go", "small/b.go"
+	var out strings.Builder
+	printShares(&out, all, sample(all, 10, 1), map[string]int{"large": 5, "small": 2})
+	want := " 50%  large: caught 5 of 10 mutants; 98 exist\n" +
+		"100%  small: caught 2 of 2 mutants; 2 exist\n" +
+		" 51%  of all 100 mutants\n"
+	if out.String() != want {
+		t.Errorf("got\n%swant\n%s", &out, want)
 	}
 }
 
@@ -93,7 +109,12 @@ func TestSurvivorsAreListed(t *testing.T) {
 	expect("",
 		"p.go:5:3: always true: n != 7  [never false in a test]",
 		"p.go:4:3: always true: n < 10  [survived 1 of 1 tests]",
-		"caught 2 of 4 mutants (50%); 4 exist")
+		" 50%  .: caught 2 of 4 mutants; 4 exist")
+
+	write("report", "p.go:40:3: always true: n < 10  [survived 1 of 1 tests]\n")
+	o.survivors = "report"
+	expect("", "p.go:4:3: always true: n < 10  [survived 1 of 1 tests]", "  0%  .: caught 0 of 1 mutants; 1 exist")
+	o.survivors = ""
 
 	tree, err := output("sh", "-c", "git init -q && git add . && git write-tree")
 	must(err)
@@ -103,5 +124,5 @@ func TestSurvivorsAreListed(t *testing.T) {
 	write("new.go", "package p\nfunc f(b bool) { if b {} }\n")
 	write("new_test.go", "package p\nimport \"testing\"\nfunc TestNew(*testing.T) { f(true) }\n")
 	o.testFiles = []string{"p_test.go"}
-	expect(tree, "new.go:2:21: always false: b  [never true in a test]", "caught 1 of 2 mutants (50%); 2 exist")
+	expect(tree, "new.go:2:21: always false: b  [never true in a test]", " 50%  .: caught 1 of 2 mutants; 2 exist")
 }

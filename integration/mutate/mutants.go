@@ -6,6 +6,7 @@ import (
 	"go/parser"
 	"go/token"
 	"go/types"
+	"path/filepath"
 	"regexp"
 	"strings"
 )
@@ -14,9 +15,12 @@ import (
 type mutant struct {
 	id         int
 	start, end token.Position
+	importAt   int // the offset of the end of the file's package clause
 	condition  string
 	forced     bool
 }
+
+func (m mutant) dir() string { return filepath.Dir(m.start.Filename) }
 
 func (m mutant) String() string {
 	return fmt.Sprintf("%s: always %v: %s", m.start, m.forced, m.condition)
@@ -71,30 +75,35 @@ func eachCondition(file *ast.File, visit func(condition ast.Expr, forced bool)) 
 	})
 }
 
-// instrument wraps each condition of a source file in a probe. Line numbers do not change.
-func instrument(name string, source []byte, firstID int) ([]byte, []mutant, error) {
+// parseMutants returns the mutants of a source file, with consecutive ids.
+func parseMutants(name string, source []byte, firstID int) ([]mutant, error) {
 	positions := token.NewFileSet()
 	file, err := parser.ParseFile(positions, name, source, parser.SkipObjectResolution)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
 	var mutants []mutant
-	inserts := map[int]string{} // by offset
+	importAt := positions.Position(file.Name.End()).Offset
 	eachCondition(file, func(condition ast.Expr, forced bool) {
 		start, end := positions.Position(condition.Pos()), positions.Position(condition.End())
 		text := strings.Join(strings.Fields(string(source[start.Offset:end.Offset])), " ")
-		id := firstID + len(mutants)
-		mutants = append(mutants, mutant{id, start, end, text, forced})
-		inserts[start.Offset] += fmt.Sprintf("_probe.Condition(%d, %v, ", id, forced)
-		inserts[end.Offset] += ")"
+		mutants = append(mutants, mutant{firstID + len(mutants), start, end, importAt, text, forced})
 	})
-	if len(mutants) > 0 {
-		inserts[positions.Position(file.Name.End()).Offset] = `; import _probe "clade/integration/mutate/probe"`
+	return mutants, nil
+}
+
+// instrument wraps the conditions of a file's mutants in probes. Line numbers do not change.
+func instrument(source []byte, mutants []mutant) []byte {
+	inserts := map[int]string{} // by offset
+	for _, m := range mutants {
+		inserts[m.importAt] = `; import _probe "clade/integration/mutate/probe"`
+		inserts[m.start.Offset] += fmt.Sprintf("_probe.Condition(%d, %v, ", m.id, m.forced)
+		inserts[m.end.Offset] += ")"
 	}
 	var out []byte
 	for offset, b := range source {
 		out = append(out, b)
 		out = append(out, inserts[offset+1]...)
 	}
-	return out, mutants, nil
+	return out
 }

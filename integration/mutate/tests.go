@@ -44,7 +44,7 @@ func (t *test) run(cpu time.Duration, env string) (result, error) {
 	cmd := exec.Command("sh", "-c", limits, "sh", t.binary,
 		"-test.short", "-test.failfast", "-test.v", "-test.run="+pattern, "-test.timeout="+timeout.String())
 	cmd.Dir = t.dir
-	cmd.Env = append(cmd.Environ(), env, "TMPDIR="+tmp)
+	cmd.Env = append(cmd.Environ(), env, "TMPDIR="+tmp, "GOMAXPROCS=1")
 	cmd.WaitDelay = time.Second
 	start := time.Now()
 	out, err := cmd.Output()
@@ -116,7 +116,8 @@ func (s *suite) chosenSource(dir string) (string, error) {
 }
 
 const (
-	baselineLimit = 15 * time.Second
+	// A test counts only with what it does in this time, or in the budget if that is longer.
+	baselineLimit = 2 * time.Second
 	// The subtests of a slower test also run separately, because most mutants concern few of them.
 	splitAbove = 300 * time.Millisecond
 )
