@@ -25,6 +25,9 @@ type rig struct {
 	refuses func(Order) error // the errors in the other answers
 	orders  []Order
 	results []Result
+	events  []Event
+
+	intercept func(membership.Body) // takes the commands instead of Raft; may be nil
 }
 
 func newRig(t *testing.T) *rig {
@@ -62,8 +65,13 @@ func (r *rig) run(forNs int64) {
 		r.c.Step(r.now())
 		fx := r.c.Take()
 		r.results = append(r.results, fx.Results...)
+		r.events = append(r.events, fx.Events...)
 		for _, command := range fx.Commands {
-			r.Apply(1, command)
+			if r.intercept != nil {
+				r.intercept(command)
+			} else {
+				r.Apply(1, command)
+			}
 		}
 		for _, o := range fx.Orders {
 			if r.orders = append(r.orders, o.Order); !r.ignores(o.Order) {
