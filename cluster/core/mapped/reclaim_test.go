@@ -1,0 +1,354 @@
+package mapped
+
+import (
+	"testing"
+
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
+
+// hold takes a snapshot that alone holds a number of blocks, because they are then overwritten.
+func (v *served) hold(name string, flags uint32, blocks int) blockmap.Snapshot {
+	v.t.Helper()
+	v.write(0, blocks, 1)
+	s := v.take(name, flags)
+	v.write(0, blocks, 2)
+	return s
+}
+
+// holdPoint is hold for the base of a primary. Unless it is pinned first, the map deletes it.
+func (v *served) holdPoint(blocks int) {
+	v.t.Helper()
+	v.write(0, blocks, 1)
+	s := v.newSnapshot("point", 1, v.nextID())
+	s.Flags = blockmap.Temporary
+	v.setLink(blockmap.Link{ID: [16]byte{1}, Role: blockmap.Primary, Base: s.ID})
+	v.job(func(k *blockmap.Keeper, token uint64) { k.Create(token, s) })
+	v.write(0, blocks, 2)
+}
+
+// repeat calls a step of reclaiming for a second, as the node does.
+func (v *served) repeat(step func()) {
+	for range 10 {
+		step()
+		v.run(10 * turnNs)
+	}
+}
+
+// relieve lets a volume that lacks space take its own steps.
+func (v *served) relieve() {
+	v.repeat(func() {
+		if v.Map.Short() {
+			v.Relieve(v.log)
+		}
+		if v.Map.Short() && !v.Space.Relieves {
+			v.Map.ReleasePoints(v.log)
+		}
+	})
+}
+
+func TestAFullVolumeDeletesOnlyWhatHelpsAndIsExpendable(t *testing.T) {
+	const scheduled, many = blockmap.Scheduled, 100
+	for name, c := range map[string]struct {
+		setUp func(*served)
+		left  string
+	}{
+		"manual snapshots stay": {func(v *served) { v.hold("a", 0, many) }, "a"},
+		"the oldest is enough":  {func(v *served) { v.hold("a", scheduled, many); v.hold("b", scheduled, many) }, "b"},
+		"even the newest goes":  {func(v *served) { v.hold("a", scheduled, many) }, ""},
+		"too little to gain":    {func(v *served) { v.hold("a", scheduled, 1) }, "a"},
+		"exported":              {func(v *served) { v.hold("a", scheduled, many); exportA(v) }, "a"},
+		"cloned":                {func(v *served) { v.hold("a", scheduled, many); v.clone("a") }, "a"},
+		"writes wait instead": {func(v *served) {
+			v.hold("a", scheduled, many)
+			v.must(request{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Wait: true}})
+		}, "a"},
+		"a manual snapshot shares its blocks": {func(v *served) {
+			v.write(0, many, 1)
+			v.take("a", scheduled)
+			v.snapshot("b")
+			v.write(0, many, 2)
+		}, "a b"},
+		"scheduled before points": {func(v *served) { v.holdPoint(many); v.hold("a", scheduled, many) }, "point"},
+		"points if only they help": {func(v *served) {
+			v.take("a", scheduled)
+			v.holdPoint(many)
+		}, "a"},
+		"points that gain too little": {func(v *served) { v.holdPoint(1) }, "point"},
+		"points from before a promotion": {func(v *served) {
+			v.hold("a", blockmap.Received, many)
+			v.hold("b", blockmap.Received, many)
+		}, "b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVolume(t)
+			c.setUp(v)
+			before := len(v.stored())
+			v.fill(many, 3)
+			v.relieve()
+			v.relieve()
+			v.expectSnapshots(c.left)
+			expect(t, "logged deletions", len(v.events), before-len(v.stored()))
+			v.expectBlock(0, 2)
+		})
+	}
+}
+
+func TestOnlyHostsWritesMakeAVolumeShort(t *testing.T) {
+	for name, c := range map[string]struct {
+		then func(*served)
+		want bool
+	}{
+		"hosts write":             {nothing, true},
+		"the pool can grow":       {func(v *served) { v.Map.Cramped(false) }, false},
+		"in the trash":            {func(v *served) { v.Conf.Trash = &membership.Trash{} }, false},
+		"a replica":               {makeReplica, false},
+		"written before takeover": {func(v *served) { v.restart(); v.Map.Cramped(true) }, true},
+		"unchanged since takeover": {func(v *served) {
+			v.snapshot("b")
+			v.restart()
+			v.Map.Cramped(true)
+		}, false},
+		"a write waits for a snapshot's blocks": {func(v *served) { v.snapshot("b"); v.run(lookNs) }, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVolumeWithA(t)
+			v.fill(1, 3)
+			c.then(v)
+			expect(t, "short", v.Map.Short(), c.want)
+		})
+	}
+}
+
+func TestTheReportSaysWhyEachSnapshotIsKept(t *testing.T) {
+	for name, c := range map[string]struct {
+		flags uint32
+		use   func(*served)
+		want  wire.HoldKind
+	}{
+		"manual":    {0, nothing, wire.HoldManual},
+		"exported":  {blockmap.Scheduled, exportA, wire.HoldExported},
+		"cloned":    {blockmap.Scheduled, func(v *served) { v.clone("a") }, wire.HoldCloned},
+		"scheduled": {blockmap.Scheduled, nothing, wire.HoldNewest},
+		"in the trash": {blockmap.Scheduled, func(v *served) { v.Conf.Trash = &membership.Trash{} },
+			wire.HoldProtected},
+		"received": {blockmap.Received, makeReplica, wire.HoldReceived},
+		"demoted":  {0, makeReplica, wire.HoldReceived},
+		"promoted": {blockmap.Received, nothing, wire.HoldPoints},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVolume(t)
+			v.hold("a", c.flags, 3)
+			c.use(v)
+			v.run(second)
+			if expect(t, "holdings", len(v.Space.Holds), 1); !t.Failed() {
+				h := v.Space.Holds[0]
+				expect(t, "holding", h, wire.Holding{Kind: c.want, Bytes: 3 * raid.BlockBytes, Snapshots: 1,
+					Oldest: "a", OldestMs: h.OldestMs})
+			}
+		})
+	}
+}
+
+// The estimate counts later writes, so it misses the blocks that hosts have trimmed.
+func TestMeasuringFindsWhatTheEstimateMisses(t *testing.T) {
+	v := newVolume(t)
+	expect(t, "measures without snapshots", v.Map.Measure(), false)
+	v.write(0, 100, 1)
+	v.snapshot("a")
+	v.write(0, 100, 0)
+	v.run(second)
+	expect(t, "estimate", v.Space.Holds[0].Bytes, 0)
+	expect(t, "measures", v.Map.Measure(), true)
+	v.run(second)
+	expect(t, "measures again", v.Map.Measure(), false)
+	expect(t, "measured", v.Space.Holds[0].Bytes >= 100*raid.BlockBytes, true)
+
+	v.snapshot("b")
+	v.must(request{Op: wire.SnapshotDelete, Name: "a"})
+	v.run(second)
+	expect(t, "after the snapshot's deletion", v.Space.Holds[0].Bytes, 0)
+}
+
+// newGiver returns a volume whose second part is needed only for the blocks that hold keeps.
+func newGiver(t *testing.T, hold func(*served)) *served {
+	v := newVolume(t)
+	v.growPool(2)
+	hold(v)
+	v.run(second)
+	return v
+}
+
+func TestAVolumeGivesWayOnlyIfThatHelpsTheOther(t *testing.T) {
+	const blocks = 300
+	two := func(v *served) { v.hold("a", blockmap.Scheduled, blocks); v.take("b", blockmap.Scheduled) }
+	for name, c := range map[string]struct {
+		hold    func(*served)
+		step    wire.ReclaimStep
+		useless bool
+		left    string
+		shrinks bool
+	}{
+		"unused parts":         {hold: nothing, step: wire.ReclaimUnused, shrinks: true},
+		"useless unused parts": {hold: nothing, step: wire.ReclaimUnused, useless: true},
+		"a scheduled snapshot": {hold: two, step: wire.ReclaimSnapshot, left: "b"},
+		"a useless deletion":   {hold: two, step: wire.ReclaimSnapshot, useless: true, left: "a b"},
+		"an outdated offer":    {hold: two, step: wire.ReclaimPoints, left: "a b"},
+		"recovery points":      {hold: func(v *served) { v.holdPoint(blocks) }, step: wire.ReclaimPoints},
+		"unused parts go first": {hold: func(v *served) {
+			v.take("a", blockmap.Scheduled)
+			v.take("b", blockmap.Scheduled)
+		}, step: wire.ReclaimSnapshot, left: "a b"},
+		"never the newest": {hold: func(v *served) { v.hold("a", blockmap.Scheduled, blocks) },
+			step: wire.ReclaimSnapshot, left: "a"},
+		"a deletion that frees no part": {step: wire.ReclaimSnapshot, left: "a b", hold: func(v *served) {
+			v.hold("a", blockmap.Scheduled, 1)
+			v.take("b", blockmap.Scheduled)
+			v.write(1, 2*blocks, 1)
+		}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newGiver(t, c.hold)
+			need := Need{Address: "e7.2", Helps: func(int) bool { return !c.useless }}
+			v.repeat(func() { v.GiveWay(c.step, need, v.log) })
+			v.expectSnapshots(c.left)
+			expect(t, "shrinks", v.Conf.ShrinkStage() != membership.ShrinkNone, c.shrinks)
+			if c.useless {
+				expect(t, "offer after declining", v.Space.Offer.Step, 0)
+				v.skip(declineNs)
+				expect(t, "offer later", v.Space.Offer.Step, c.step)
+			}
+		})
+	}
+}
+
+func TestAnUnfinishedCopyGivesWay(t *testing.T) {
+	for _, helps := range []bool{false, true} {
+		v := newGiver(t, func(v *served) {
+			write := v.beginReceive()
+			for block := range uint64(600) {
+				write.Spans = []wire.Span{{Offset: block * raid.BlockBytes, Bytes: raid.BlockBytes}}
+				v.step(write)
+			}
+		})
+		expect(t, "offer", v.Space.Offer.Step, wire.ReclaimCopy)
+		v.repeat(func() { v.GiveWay(wire.ReclaimCopy, Need{Helps: func(int) bool { return helps }}, v.log) })
+		expect(t, "discarded", v.must(request{Op: wire.SnapshotList}).Receiving.Discarded, helps)
+	}
+}
+
+func TestAFlattenGivesWayBeforeSnapshots(t *testing.T) {
+	_, clone := newHalfFlattened(t)
+	clone.Map.Flatten.Follow(FlattenConditions{AncestorsHealthy: true}, clone.log)
+	clone.take("a", blockmap.Scheduled)
+	clone.fill(500, 2)
+	expect(t, "can help itself", clone.Space.Relieves, true)
+	clone.relieve()
+	expect(t, "cancelled for space", clone.Conf.Origin.OutOfSpace, true)
+	clone.expectSnapshots("a")
+	clone.expectBlock(0, 1)
+}
+
+// Most of a set's space may be in another member, so the next deletion waits for its report.
+func TestAnEvictionWaitsForTheOtherMembers(t *testing.T) {
+	for name, c := range map[string]struct {
+		confirms, deleting bool
+		afterNs            int64
+		waits              bool
+	}{
+		"not confirmed":          {waits: true},
+		"confirmed":              {confirms: true},
+		"silent for long":        {afterNs: EvictionPatienceNs},
+		"still deleting":         {deleting: true, afterNs: EvictionPatienceNs, waits: true},
+		"deleting for very long": {deleting: true, afterNs: evictionMaxNs},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newMember(t)
+			v.write(0, 100, 1)
+			oldest := v.takeSet("a", membership.SetScheduled)
+			v.write(0, 100, 2)
+			v.takeSet("b", membership.SetScheduled)
+			v.write(0, 100, 3)
+			v.fill(100, 4)
+			v.repeat(func() { v.Relieve(v.log) })
+			v.expectSnapshots("b")
+			expect(t, "named in the report", *v.Space.Evicting, oldest)
+
+			sibling := &wire.PoolReport{Deleting: c.deleting}
+			if c.confirms {
+				sibling.Evicted = []membership.SetID{oldest}
+			}
+			v.skip(c.afterNs)
+			v.Map.FollowSiblings(Siblings{sibling}, v.log)
+			expect(t, "waits", v.Map.Evicting(), c.waits)
+		})
+	}
+}
+
+func TestAMemberDeletesOnlyItsPartOfAnEvictedPoint(t *testing.T) {
+	for name, c := range map[string]struct {
+		state func(*served)
+		left  string
+	}{
+		"promoted":        {nothing, "b"},
+		"still a replica": {makeReplica, "a b"},
+		"exported":        {exportA, "a b"},
+		"without a lease": {func(v *served) { v.leaseLost = true; v.run(second) }, "a b"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVolume(t)
+			set := membership.SetOf(v.take("a", blockmap.Received).ID)
+			v.take("b", blockmap.Received)
+			v.setLink(blockmap.Link{Keep: blockmap.Schedule{Hourly: 9}})
+			c.state(v)
+			before := len(v.events)
+			v.repeat(func() { v.Map.FollowSiblings(Siblings{{}, {Evicting: &set}}, v.log) })
+			v.expectSnapshots(c.left)
+			expect(t, "logged", len(v.events) > before, c.left == "b")
+			expect(t, "confirmed", len(v.Space.Evicted) == 1, !v.leaseLost)
+			expect(t, "evicts nothing else meanwhile", v.Map.Evicting(), true)
+		})
+	}
+}
+
+// newSpilled returns a volume that needs only its first part, but has block 999 in its second.
+func newSpilled(t *testing.T) *served {
+	v := newVolume(t)
+	v.fill(0, 1)
+	v.growPool(2)
+	v.write(999, 1, 5)
+	v.write(0, 700, 0)
+	v.run(second)
+	return v
+}
+
+func TestAPoolReturnsPartsOnlyAfterTheirBlocksHaveMoved(t *testing.T) {
+	v := newSpilled(t)
+	v.skip(spareMs * ms / 2)
+	expect(t, "stage while hosts may write again", v.Conf.ShrinkStage(), membership.ShrinkNone)
+	v.backupsLag = true
+	v.skip(spareMs * ms / 2)
+	v.run(second)
+	expect(t, "stage until the metadata backups know", v.Conf.ShrinkStage(), membership.ShrinkEmpty)
+	expect(t, "report", v.Space.Sweep.Shrink, wire.ShrinkReport{Moving: true, Percent: 100, Bytes: 2 << 20})
+	expect(t, "blocks have moved", *v.rig.node.MovedBlocks > 0, true)
+	v.backupsLag = false
+	v.run(second)
+	v.restart()
+	expect(t, "parts", len(v.Conf.Pool.Parts), 1)
+	v.expectBlock(999, 5)
+}
+
+func TestAShrinkIsCancelledWhenHostsNeedTheSpace(t *testing.T) {
+	v := newSpilled(t)
+	v.handingOff = true // no blocks move meanwhile
+	v.skip(spareMs * ms)
+	expect(t, "stage", v.Conf.ShrinkStage(), membership.ShrinkLeaving)
+	expect(t, "idle", v.Map.IdleUntilNs(0, second), 0)
+	v.write(0, 650, 1)
+	v.run(second)
+	expect(t, "stage after the writes", v.Conf.ShrinkStage(), membership.ShrinkNone)
+	v.expectBlock(999, 5)
+}
