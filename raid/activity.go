@@ -1,5 +1,7 @@
 package raid
 
+import "slices"
+
 // Activity is what the owners of a node tell other nodes, with which they share disks. It affects
 // only timeouts and the rate of background work.
 type Activity struct {
@@ -15,6 +17,12 @@ type Activity struct {
 	// Bytes may explain the delay of a link. Stalls replace Disks for releases up to level 14.
 	Bytes  int     `json:",omitempty"` // of all requests in flight
 	Stalls []Stall `json:",omitempty"`
+}
+
+// ReportsFailingDisk reports whether a verdict may make owners drop a disk. a may be nil.
+func (a *Activity) ReportsFailingDisk() bool {
+	failing := func(h DiskHealth) bool { return h.Verdict != DiskWorking || h.Persistent }
+	return a != nil && slices.ContainsFunc(a.Disks, failing)
 }
 
 // Stall says for how long a disk has recently left a write unacknowledged.

@@ -165,6 +165,9 @@ func (n *Node) heartbeatFrom(from raid.NodeID, hb *wire.Heartbeat) {
 		n.front.Clients.Reported(n.now, hb.Clients)
 		n.front.Scheduler().PeerActivity(n.now, hb.Sync.Activity)
 	}
+	if hb.Sync.Activity.ReportsFailingDisk() {
+		n.front.Schedule.EndWaits()
+	}
 	n.noteHealth(from, hb)
 	ack, ok := n.lease.Heartbeat(n.now, n.group.State(), hb.Heartbeat)
 	if !ok {

@@ -188,6 +188,14 @@ func (s *Schedule) makeReady(v *Volume) {
 	}
 }
 
+// EndWaits has the next turn visit the volumes that wait. Their owners share the verdicts on disks,
+// so a new verdict is an input to all of them.
+func (s *Schedule) EndWaits() {
+	for _, v := range s.ready {
+		s.makeReady(v)
+	}
+}
+
 func (s *Schedule) stopTimer(v *Volume) {
 	if v.scheduled.timer != 0 {
 		heap.Remove(&s.timers, v.scheduled.timer-1)
