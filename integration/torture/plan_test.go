@@ -101,3 +101,13 @@ func TestPlanLeavesOutWhatTheLabCannot(t *testing.T) {
 		}
 	}
 }
+
+func TestVolumesHaveAnExtentForEachDiskOfANode(t *testing.T) {
+	r, err := newRun(Config{Spec: lab.Spec{Disks: 8}})
+	if err != nil {
+		t.Fatal(err)
+	}
+	if s := r.cfg.Spec; s.ExtentBytes == 0 || s.ExtentBytes*uint64(s.Disks) > regionsOfSlot*regionSectors*512 {
+		t.Errorf("with extents of %d bytes, the load does not reach all %d disks", s.ExtentBytes, s.Disks)
+	}
+}

@@ -151,8 +151,8 @@ func newRun(cfg Config) (*run, error) {
 	if !ok {
 		return nil, fmt.Errorf("torture: layout %q: write k+m, as in 2+1", s.Layout)
 	}
-	if s.Disks > 1 {
-		s.ExtentBytes = uint64(layout.K) << 20
+	if s.Disks > 1 { // the volumes shall span all disks
+		r.cfg.Spec.ExtentBytes = uint64(layout.K) << 20
 	}
 	if s.Nodes <= s.PerMachine && s.PerMachine > 1 {
 		return nil, &lab.UsageError{Err: fmt.Errorf("--nodes %d with --per-machine %d is one machine, and torture kills machines", s.Nodes, s.PerMachine)}
