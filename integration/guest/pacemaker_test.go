@@ -1,6 +1,7 @@
 package guest
 
 import (
+	"strings"
 	"testing"
 	"time"
 
@@ -54,6 +55,7 @@ func testPacemaker(t *testing.T, protocol string) {
 		"fstype=ext4", "fstype=ext4 --disabled")
 	s.each(startPacemaker, hosts...)
 	s.each(slowGuests+"\n"+options+guide.Script("stonith create"), db1)
+	s.addAndRetireVolume(hosts)
 	s.each(guide.Script("mkfs")+`
 		crm_resource --resource srv --move --node db1
 		crm_resource --resource srv --meta --delete-parameter target-role
@@ -93,6 +95,26 @@ func testPacemaker(t *testing.T, protocol string) {
 		while findmnt /srv; do sleep 2; done
 		e2fsck -fn /dev/clade/shared`, db2)
 	s.outlastOutage(hosts[1:])
+}
+
+// addAndRetireVolume follows the guide with a second volume, whose detach must reset no host.
+func (s *sharedSite) addAndRetireVolume(hosts []*sharedHost) {
+	guide, removal := s.page("access"), s.page("shared-volumes").Section("Remove a volume").With(" db3", "")
+	s.clade("volume create logs --slot 2 --size 16MiB --attach db1,db2")
+	disconnect := removal.Script("host disconnect")
+	if hosts[0].protocol == overAoE {
+		token := s.clade("token create both --role fence --volumes shared,logs")
+		s.each("echo "+token+" > /etc/clade.token; clade host connect -i eth1 e7.2 --persistent", hosts...)
+		disconnect = strings.Replace(disconnect, "logs", "e7.2", 1)
+	} else {
+		s.each("clade host connect logs --nvme 10.78.0.1 --persistent", hosts...)
+	}
+	s.each(guide.Section("Add a volume").Script("stonith update")+"; crm_resource --wait", hosts[0])
+	s.each("until grep -r logs /run/fence_clade; do sleep 5; done", hosts...)
+	s.each(guide.Section("Remove a volume").Script("stonith update"), hosts[0])
+	s.each(disconnect, hosts...)
+	s.onNode(removal.Script("volume detach"))
+	s.each("fence_clade -o check; sleep 25; systemctl is-active watchdog", hosts...) // it checks every 10 s
 }
 
 // outlastOutage pauses all nodes for longer than the watchdog daemon tolerates a slow test.
