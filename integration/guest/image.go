@@ -38,6 +38,7 @@ type Features struct {
 	LUKS  bool // dm-crypt and cryptsetup
 	NFS   bool // the kernel's NFS client and server
 	Pods  bool // the kernel modules that containerd and its network plugins need
+	Intel bool // the e1000e driver, tc, and the queueing disciplines fq_codel and tbf
 }
 
 // tools are the host's programs that an image and a machine need, and the Debian package of each.
@@ -105,6 +106,11 @@ func (f Features) contents() (packages, modules, programs []string) {
 	}
 	if f.Pods {
 		modules = append(modules, "overlay", "bridge", "veth")
+	}
+	if f.Intel {
+		packages = append(packages, "iproute2")
+		modules = append(modules, "e1000e", "sch_fq_codel", "sch_tbf")
+		programs = append(programs, "tc")
 	}
 	if f.XFS {
 		packages = append(packages, "xfsprogs")

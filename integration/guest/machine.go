@@ -33,6 +33,7 @@ type Spec struct {
 	Name  string // at most 8 letters: its taps are named after it
 	Space string // network namespace of the bridges
 	Nics  []Nic
+	Intel bool   // the NICs are emulated Intel 82574L cards, not virtio
 	MiB   int    // memory; default 768
 	Drive string // path of a file of the host that is the guest's /dev/vda, read only; none if empty
 	// Disk has options of QEMU's -drive for a disk that the guest may write: /dev/vda. Without an Image, the guest boots from it.
@@ -155,8 +156,11 @@ func Boot(ctx context.Context, spec Spec) (*Machine, error) {
 			tap += ",vnet_hdr=off" // QEMU 7 would capture that header as part of each frame
 			args = append(args, "-object", "filter-dump,id=capture,netdev=n0,file="+spec.Capture)
 		}
-		args = append(args, "-netdev", tap,
-			"-device", fmt.Sprintf("virtio-net-pci,netdev=n%d,mac=%s,host_mtu=%d,romfile=", i, m.mac(i), n.MTU))
+		card := fmt.Sprint("virtio-net-pci,host_mtu=", n.MTU)
+		if spec.Intel {
+			card = "e1000e"
+		}
+		args = append(args, "-netdev", tap, "-device", fmt.Sprintf("%s,netdev=n%d,mac=%s,romfile=", card, i, m.mac(i)))
 	}
 	m.cmd = exec.Command("timeout", append(args, spec.QEMU...)...)
 	var complaint bytes.Buffer

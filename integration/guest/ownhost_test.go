@@ -62,7 +62,8 @@ func (s *site) joinGuest(name string, f Features) *member {
 		disks = append(disks, path)
 	}
 	m, err := Boot(within(s.t, 15*time.Minute), Spec{Image: imageWith(s.t, f), Drive: built(s.t), Dir: s.dir,
-		Name: name, Space: san, MiB: 1024, Nics: []Nic{{s.lab.SANBridge(0), s.lab.Spec.MTU}, {"brcl0", 1500}}, Disks: disks})
+		Name: name, Space: san, MiB: 1024, Disks: disks,
+		Nics: []Nic{{s.lab.SANBridge(0), s.lab.Spec.MTU}, {"brcl0", 1500}}, Intel: f.Intel})
 	must(s.t, err)
 	s.t.Cleanup(func() { must(s.t, m.Close()) })
 	out, err := s.lab.Run(ctx, 0, []string{"node", "invite", "--json", "--dir", s.lab.DataDir("n1")})
@@ -76,6 +77,7 @@ func (s *site) joinGuest(name string, f Features) *member {
 ip link set lo up
 ip link set eth0 up mtu %d
 ip link set eth1 up
+while grep -qx 0 /sys/class/net/eth?/carrier; do sleep 0.2; done
 ip addr add 10.77.0.200/24 dev eth1
 cat /dev/vda > /bin/clade
 chmod +x /bin/clade
