@@ -304,7 +304,8 @@ func TestAMemberDeletesOnlyItsPartOfAnEvictedPoint(t *testing.T) {
 			v.setLink(blockmap.Link{Keep: blockmap.Schedule{Hourly: 9}})
 			c.state(v)
 			before := len(v.events)
-			v.repeat(func() { v.Map.FollowSiblings(Siblings{{}, {Evicting: &set}}, v.log) })
+			siblings := Siblings{{}, {SetEvictions: wire.SetEvictions{Evicting: &set}}}
+			v.repeat(func() { v.Map.FollowSiblings(siblings, v.log) })
 			v.expectSnapshots(c.left)
 			expect(t, "logged", len(v.events) > before, c.left == "b")
 			expect(t, "confirmed", len(v.Space.Evicted) == 1, !v.leaseLost)
