@@ -186,7 +186,7 @@ func TestARestartOfTheWinnerDoesNotDivideTheVolumes(t *testing.T) {
 		w.cutRooms(true)
 		w.awaitWinner("b")
 		w.room("b")[0].powerLoss(1500 * ms)
-		w.servedBy("b", 8*second)
+		w.servedBy("b", 18*second) // its reopened disk waits 10 s for the other copy
 	})
 }
 

@@ -59,7 +59,10 @@ func (s *Schedule) MissedWork() error {
 		at := &v.scheduled
 		switch {
 		case at.waits && !v.mayWait():
-			return fmt.Errorf("volume %d has got work while it waits", v.ID)
+			// After the wait, a Raft command may advance the owner's clock before the Tick does.
+			if s.fr.now < at.untilNs {
+				return fmt.Errorf("volume %d has got work while it waits", v.ID)
+			}
 		case at.waits:
 			if fx := v.Owner.Turn(); fx.Any() {
 				return fmt.Errorf("the owner of volume %d waits although it has work: %+v", v.ID, *fx)
