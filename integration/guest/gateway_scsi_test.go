@@ -28,6 +28,11 @@ const (
 		`
 )
 
+// partialReads ask for 200 bytes of a block, which LIO passes on to a block device. That fails on
+// a volume, and hangs on the local disk.
+var partialReads = []string{"iSCSIResiduals.Read10Invalid", "iSCSIResiduals.Read10Residuals",
+	"iSCSIResiduals.Read12Residuals", "iSCSIResiduals.Read16Residuals"}
+
 // TestSCSIThroughGateways compares a LUN on Clade with one on a local file. LIO fails some tests
 // on any storage, and iscsi-test-cu counts a skipped test as passed.
 func TestSCSIThroughGateways(t *testing.T) {
@@ -50,7 +55,7 @@ func TestSCSIThroughGateways(t *testing.T) {
 	counts := map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(onFile)) {
 		counts[fmt.Sprintf("%v on the file, %v on Clade", onFile[name], onClade[name])]++
-		if onClade[name] >= onFile[name] {
+		if onClade[name] >= onFile[name] || slices.Contains(partialReads, name) {
 			continue
 		}
 		// LIO has other code for block devices than for files.
