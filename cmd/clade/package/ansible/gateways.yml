@@ -72,6 +72,13 @@
         for units in {{ 'rtslib-fb-targetctl' if iscsi }} {{ '"nfs-server nfsdcld"' if nfs }}; do
           if systemctl is-enabled --quiet ${units% *}; then systemctl disable --now $units 2>&1; fi
         done
+        {% if nfs %}
+        # Pacemaker can take nfsdcld for failed while systemd still waits for its mounts.
+        mounts="proc-fs-nfsd.mount rpc_pipefs.target"
+        mkdir -p /etc/systemd/system/pacemaker.service.d
+        printf '[Unit]\nWants=%s\nAfter=%s\n' "$mounts" "$mounts" > /etc/systemd/system/pacemaker.service.d/nfs.conf
+        systemctl start $mounts
+        {% endif %}
       environment: {DEBIAN_FRONTEND: noninteractive}
       register: result
       changed_when: result.stdout != ""
