@@ -168,7 +168,11 @@ func (c *lossyCut) followStatus() {
 			}
 		}
 	}
-	if !w.heals(20 * second) {
+	limitNs := 20 * second
+	if c.hidesBlocks() { // a resync retries a source's bad blocks for 40 s before it skips them
+		limitNs += 40 * second
+	}
+	if !w.heals(limitNs) {
 		w.failWithStatus("liveness: after the advised commands, " + cmp.Or(w.unhealed(), "health does not last"))
 	}
 }
