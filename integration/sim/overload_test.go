@@ -126,7 +126,11 @@ func TestOverloadOnlySlowsHostsDown(t *testing.T) {
 		t.Run(o.name, func(t *testing.T) {
 			o.run(t, func(w *world) {
 				before := w.disruptions()
-				rates := []int{w.offer(8, 4*second, 8)}
+				warmUpNs := 4 * second
+				if o.limits.disks.BytesPerSecond != 0 { // the rate is too high until the journals' backlog is full
+					warmUpNs = 20 * second
+				}
+				rates := []int{w.offer(8, warmUpNs, 8)}
 				seconds := max(10, 600/max(rates[0], 10)) // deep queues complete in bursts
 				rates = append(rates, w.offer(127, 20*second, int64(seconds)))
 				t.Logf("requests a second at depths 8 and 127: %v", rates)
