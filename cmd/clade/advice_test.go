@@ -62,8 +62,8 @@ var adviceStories = map[string]struct {
 			"node remove n3|-y"},
 	}},
 	"failing disks": {threeDisks, []remedy{
-		{"volume create db --size 4MiB --layout 1+1 --domain disk --disks 1,2; stop n1; lose b; start n1", "disk-2",
-			"disk replace 2|$WORK/d --size 64MiB"},
+		{"volume create db --size 4MiB --layout 1+1 --domain disk --disks 1,2; stop n1; lose b; start n1; " +
+			"await degraded:", "disk-2", "disk replace 2|$WORK/d --size 64MiB"},
 		{"volume delete db -y; volume create old --size 4MiB --layout 1+1 --domain disk --disks 1,3; write 1; " +
 			"disk detach 3 -y; await degraded:; write 1; stop n1; lose a; start n1; await is missing; disk attach 3",
 			"volume-2: .* (?:not served|suspended|down)[^:]*", "volume force e7.1 --old-data|--confirm old"},
