@@ -30,7 +30,8 @@ func (o *Owner) Waits() bool {
 		return false
 	}
 	return !slices.ContainsFunc(o.disks, func(x *disk) bool {
-		healthy := x.inW && x.inSync && x.link.started && x.away.drop == dropNone
+		connected := x.link.up && x.link.started && !x.link.nodeDead
+		healthy := connected && x.inW && x.inSync && x.away.drop == dropNone
 		return !healthy && x.idleUntilNs() <= o.now
 	})
 }
