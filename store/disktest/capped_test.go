@@ -122,7 +122,7 @@ func hostsContinueWhileAnExcessDrains(t testing.TB) {
 		c.run(c.disk.BeginSync())
 	}
 	c.offer(1, raid.BlocksPerRegion/2, sequential())
-	c.offersPerJob = 1 // four would write so many pages that a pause is measured 0.8 s too long
+	c.offersPerJob = 1 // with four, checksum pages add 0.8 s to the measured pause
 	if pause := c.load(15*time.Second, func() { c.offer(1, 32, next) }); pause > 2*time.Second {
 		t.Fatalf("writes pause for %v", pause)
 	}
