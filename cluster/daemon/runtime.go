@@ -410,22 +410,15 @@ func (r *Runtime) watch() {
 	stop := r.san.WatchFailovers(r.inbox.Put, func() { r.node.PathMoved(clock.NearBootNs()) })
 	defer stop()
 	room := roomKeeper{free: datadir.FreeMiB}
-	var saved, failed *[]mesh.Peer
+	var peers peersFile
+	defer peers.save(r) // the last change may be younger than one interval
 	var speed clusterSpeed
 	for {
 		look()
 		speed.look(r)
 		room.look(r)
 		r.keys.Save(r.log)
-		if m := r.peers.members.Load(); m != nil && m != saved {
-			switch err := datadir.WriteJSON(filepath.Join(r.opt.Dir, datadir.PeersFile), *m); {
-			case err == nil:
-				saved = m
-			case m != failed: // attempts repeat, the error is logged once
-				failed = m
-				r.log.Warn("the addresses of the other nodes could not be stored for the guardian", "err", err)
-			}
-		}
+		peers.save(r)
 		for range watchEvery / glanceEvery {
 			select {
 			case <-ticker.C:
