@@ -164,6 +164,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 			s.Floor(c.Vol).MarkAbsent(v.Data, d)
 			d.Protect(v.Data)
 		}
+		w.GrownFromBytes = 0
 		if c.Rewind {
 			s.Groups.noteFenced(c.Vol)
 			w.Origin = s.originForRewind(v)

@@ -135,6 +135,7 @@ const (
 	CapWriteTimes    Capability = 16 // a floor keeps its time until the volume is written to again
 	CapDiskSwap      Capability = 16 // DiskAttach.Missing; an attach may exchange the disks of two nodes
 	CapTrash         Capability = 16 // Volume.Deletion: protection and the trash
+	CapActivatedSize Capability = 16 // Volume.GrownFromBytes
 )
 
 // At reports whether a cluster at the given feature level has the capability.

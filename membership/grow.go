@@ -1,6 +1,7 @@
 package membership
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -112,9 +113,16 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	if !v.Grows() || (s.Has(CapRecovery) && !v.GrowsOn(s.Working())) {
 		return d
 	}
+	if s.Has(CapActivatedSize) && v.Enlarges() {
+		v.GrownFromBytes = v.ActivatedBytes()
+	}
 	v.takeIn(d, came)
 	return d
 }
+
+// ActivatedBytes returns the size that hosts may rely on. The commands that start a larger epoch
+// are bookkeeping, so a power cut can take the growth back until that epoch is activated.
+func (v *Volume) ActivatedBytes() uint64 { return cmp.Or(v.GrownFromBytes, v.SizeBytes()) }
 
 // takeIn gives d, a copy of the volume's data, the extents and the size of its Growth. came is the
 // epoch with which new disks come, from CapMigration on.

@@ -193,6 +193,10 @@ type Volume struct {
 
 	Deletion
 
+	// GrownFromBytes is the size before a growth, until an epoch with the new size is activated;
+	// otherwise 0. Feature level 16.
+	GrownFromBytes uint64 `json:"grown_from_bytes,omitempty"`
+
 	known *extentTotals // of Data.Extents
 }
 

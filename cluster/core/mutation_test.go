@@ -32,6 +32,8 @@ func TestMutations(t *testing.T) {
 		"N9_PLACED":   "TestANewSizeWaitsForBackups",
 		"N9_GROWING":  "TestANewSizeWaitsForBackups",
 
+		"N9_ACTIVATED": "TestANewSizeWaitsForItsActivation",
+
 		"READ_ANY_OWNER":  "TestAStoppedOwnerAnswersNothingAfterItsLease",
 		"C30_HEARSAY":     "TestAProofOfDeathComesFromItsOwnGuardian",
 		"C31":             "TestAFrameFromBeforeTheTakeoverIsNotExecuted",

@@ -154,7 +154,7 @@ func (x *nvmeFront) forget(v *volume) {
 	}
 }
 
-func (w *nvmeView) sizeIsCurrent() bool { return !w.known || w.bytes == w.conf.SizeBytes() }
+func (w *nvmeView) sizeIsCurrent() bool { return !w.known || w.bytes == w.conf.ActivatedBytes() }
 
 func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.Volume {
 	c := w.conf

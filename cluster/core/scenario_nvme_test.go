@@ -359,6 +359,39 @@ func TestANewSizeWaitsForBackups(t *testing.T) {
 	p.write(ns.Blocks-127, 1, nvme.OutOfRange)
 }
 
+// Until its epoch is active, a power cut can take a growth back.
+func TestANewSizeWaitsForItsActivation(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	p := l.server(1).path(vol)
+	reportedBytes := func() uint64 {
+		l.backUpMetadata()
+		id := p.admin.send(nvme.NewIdentify(nvme.IdentifyNamespace), nil)
+		l.until("Identify is answered", func() bool { return p.admin.answers[id] != nil })
+		ns, err := nvme.ParseNamespace(p.admin.data[id])
+		if err != nil {
+			t.Fatal(err)
+		}
+		return ns.Blocks * nvme.BlockBytes
+	}
+	l.backUpMetadata()
+	l.begin(l.box(1), &membership.Grow{Vol: vol, SizeBytes: 16 << 20})
+	l.until("the larger epoch begins", func() bool { return l.box(1).node.State().Volume(vol).SizeBytes() == 16<<20 })
+	for _, b := range l.boxes {
+		b.pull(true)
+	}
+	l.pass(100 * ms)
+	if got := reportedBytes(); got != 8<<20 {
+		t.Errorf("before the activation, the host is told %d bytes", got)
+	}
+	for _, b := range l.boxes {
+		b.pull(false)
+	}
+	l.until("the volume is served", func() bool { return l.server(1) != nil })
+	if got := reportedBytes(); got != 16<<20 {
+		t.Errorf("after the activation, the host is told %d bytes", got)
+	}
+}
+
 func TestDiscoveryListsItselfExceptToCladesHosts(t *testing.T) {
 	l, _, _ := nvmeLab(t)
 	for listener, want := range map[int]string{0: "10.0.0.2:4420", target.DiscoveryListener: "10.0.0.2:8009"} {

@@ -176,12 +176,12 @@ func (fr *Front) followConf(v *Volume, now *membership.Volume, first bool) {
 }
 
 // BackedUpBytes returns the size that hosts may be told: that before a growth, until the metadata
-// backups contain the growth.
+// backups contain the growth and its epoch is active.
 func (v *Volume) BackedUpBytes() uint64 {
 	if v.placed.index != 0 {
 		return v.backedUpBytes
 	}
-	return v.Conf.SizeBytes()
+	return v.Conf.ActivatedBytes()
 }
 
 // settled reports whether initiators may be shown the volume's settings: they are backed up.
