@@ -167,6 +167,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 		}
 	case o.state == raid.OwnerActive:
 		o.membersChanged(old)
+		o.scrubAfterSalvage(old)
 	}
 	forced := len(v.GoneForGood)+len(v.RewindTo) > 0 && o.state == raid.OwnerActive
 	tooEarly := len(v.RewindTo) > 0 && o.epoch < v.RewindEpoch() && o.state == raid.OwnerFencing

@@ -169,6 +169,14 @@ func (o *Owner) salvageStep() {
 	}
 }
 
+// scrubAfterSalvage starts a pass when a salvage has ended. That has compared only the regions that
+// the disks know to have changed, and a disk may have lost this knowledge too.
+func (o *Owner) scrubAfterSalvage(old *raid.Volume) {
+	if old.ParityFrom != 0 && !o.salvaging() {
+		o.scrub.request()
+	}
+}
+
 // planParity lists the regions of the present extent that some disk has changed since the oldest
 // disk was complete. It reports whether the disks have answered.
 func (o *Owner) planParity() bool {

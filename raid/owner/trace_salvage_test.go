@@ -12,7 +12,7 @@ func init() {
 	stories = append(stories, story{"SALVAGE_PARITY", aSalvageKeepsOlderBlocks},
 		story{"SALVAGE_DISCARD", aSalvageInventsNoBlock}, story{"SALVAGE_RESUME", aSalvageOutlivesItsOwner},
 		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk},
-		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks})
+		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks}, story{"SALVAGE_SCRUB", aScrubFollowsASalvage})
 }
 
 // A mirror on disks 1 and 2 has grown onto disks 3 and 4 in epoch 5, and those have lost all of it.
@@ -113,6 +113,24 @@ func aSalvageInventsNoBlock(t testing.TB) {
 	if kind, lost := w.done[tr.tokens].Kind, w.o.Status().Scrub.Lost; kind != DoneUnreadable || lost != 1 {
 		t.Fatalf("the read of the lost block ends with %v; %d rows are lost", kind, lost)
 	}
+}
+
+// C has an old parity with a valid checksum, in a region that no disk knows to have changed.
+func aScrubFollowsASalvage(t testing.TB) {
+	tr, w := salvageTrace(t)
+	for _, d := range []DiskID{diskA, diskB, diskC} {
+		tr.applyOn(d)
+	}
+	tr.disk(diskC).Forge(0)
+	tr.disk(diskA).Damage()
+	tr.disk(diskB).Damage()
+	tr.powerCut(w)
+	tr.requestSalvage()
+	w = tr.awaitSalvage()
+	tr.pass(5 * second)
+	w.kill()
+	tr.lose(diskA)
+	tr.serve().mustRead(0, 10)
 }
 
 func aSalvageOutlivesItsOwner(t testing.TB) {
