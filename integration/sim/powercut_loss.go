@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"bytes"
 	"cmp"
 	"fmt"
 	"slices"
@@ -65,21 +66,30 @@ func (w *world) mayLoseWrites() {
 	c.noteWipes()
 	c.cutUnderLoad()
 	c.followStatus()
-	complete := true
 	for _, o := range c.volumes {
 		o.mixed = c.mixesMoments(w.newestState().Slot(o.s.vol.slot))
-		complete = o.audit() && complete
+		o.audit()
+		o.rewrite()
 	}
 	c.rereadSnapshots()
-	holes := slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool {
-		return v.Data.Holes || (v.Data.Salvages > 0 && w.scrubOf(v.Data).Lost > 0) // also in a map's free space
-	})
-	if complete && !holes {
-		if c.needsScrub() {
-			w.scrubVolumes()
-		}
-		w.verifyDisks(false)
+	if c.needsScrub() {
+		w.scrubVolumes()
 	}
+	w.rest()
+	w.checks.everything()
+	w.settleVolumesExcept(c.hasHoles)
+}
+
+// hasHoles reports whether a volume or its origin has lost blocks, also in a map's free space.
+func (c *lossyCut) hasHoles(v *membership.Volume) bool {
+	if v == nil {
+		return false
+	}
+	inherits := v.Origin != nil && c.hasHoles(c.w.newestState().Volume(v.Origin.Parent))
+	unreadable := slices.ContainsFunc(c.volumes, func(o *overwriter) bool {
+		return o.s.vol.slot == v.Slot && o.unreadable
+	})
+	return v.Data.Holes || (v.Data.Salvages > 0 && c.w.scrubOf(v.Data).Lost > 0) || unreadable || inherits
 }
 
 // hidesBlocks reports whether a disk may have blocks of a batch that no journal knows any more.
@@ -265,6 +275,8 @@ type overwriter struct {
 
 	unknownNs int64 // writes of this time before the cut may be lost in any case
 	hot       bool  // it writes one place without a pause
+
+	unreadable bool // some of its blocks, after the cut
 }
 
 // newOverwriter writes some older data, and reads the volume.
@@ -342,19 +354,51 @@ func (o *overwriter) allowed(lba uint64) []uint64 {
 	return values
 }
 
-// audit reads the whole volume, and reports whether all of it was readable.
-func (o *overwriter) audit() (complete bool) {
+// audit reads the whole volume.
+func (o *overwriter) audit() {
 	o.s.close() // a rewind fences the hosts
 	o.awaitAnswers()
 	if o.check(0, uint64(len(o.before))/sectorBytes) == nil {
-		return true
+		return
 	}
+	o.unreadable = true
 	for lba := uint64(0); lba < uint64(len(o.before))/sectorBytes; lba += sectorsEach {
 		if err := o.check(lba, sectorsEach); err != nil && (!o.wrote(lba) || !o.mayLose) && !o.mayLoseMap() {
 			o.w.fail("slot %d: the power cut has made sector %d unreadable: %v", o.s.vol.slot, lba, err)
 		}
 	}
-	return false
+}
+
+// rewrite replaces the last blocks that were written before the cut, as a file system's repair
+// would. They are read back only after all writes, which shows if two of them share a place.
+func (o *overwriter) rewrite() {
+	const blocks = 8
+	var written []*initiator.Op
+	for _, e := range o.writes[max(0, len(o.writes)-blocks):] {
+		op := o.s.writeOf(e.lba-e.lba%sectorsEach, sectorsEach)
+		o.run(op)
+		if op.Err != nil && !o.mayLoseMap() {
+			o.w.fail("slot %d: after the power cut, sector %d cannot be written: %v", o.s.vol.slot, op.LBA, op.Err)
+		}
+		written = slices.DeleteFunc(written, func(x *initiator.Op) bool { return x.LBA == op.LBA })
+		if op.Err == nil {
+			written = append(written, op)
+		}
+	}
+	for _, write := range written {
+		read := o.s.readOf(write.LBA, sectorsEach)
+		if o.run(read); read.Err != nil || !bytes.Equal(read.Data, write.Data) {
+			o.w.fail("slot %d: sector %d lacks a write from after the power cut: %v", o.s.vol.slot, read.LBA, read.Err)
+		}
+	}
+}
+
+// run completes a request that may fail.
+func (o *overwriter) run(op *initiator.Op) {
+	o.s.audited = true
+	o.s.begin(op)
+	o.awaitAnswers()
+	o.s.audited = false
 }
 
 // wrote reports whether the block of a sector was written during the lost seconds.
@@ -372,10 +416,7 @@ func (o *overwriter) mayLoseMap() bool {
 // check reads some sectors, and fails the run if one has a wrong value.
 func (o *overwriter) check(first, sectors uint64) error {
 	op := o.s.readOf(first, sectors)
-	o.s.audited = true
-	o.s.begin(op)
-	o.awaitAnswers()
-	o.s.audited = false
+	o.run(op)
 	salvaged := o.w.newestState().Slot(o.s.vol.slot).Data.Salvages > 0
 	for lba := first; lba < first+sectors && op.Err == nil; lba++ {
 		if salvaged && o.wrote(lba) && o.mayLoseMap() {

@@ -59,19 +59,24 @@ const regionMoved = "long write gave a region a new place"
 
 // settleVolumes checks all volumes. A flatten that was just cancelled gets a second to free its
 // copies, which no report shows.
-func (w *world) settleVolumes() {
-	if w.trySettleVolumes() {
+func (w *world) settleVolumes() { w.settleVolumesExcept(func(*membership.Volume) bool { return false }) }
+
+func (w *world) settleVolumesExcept(skip func(*membership.Volume) bool) {
+	if w.trySettleVolumes(skip) {
 		return
 	}
 	w.sleep(second)
 	w.rest()
-	if !w.trySettleVolumes() {
+	if !w.trySettleVolumes(skip) {
 		w.fail("a cancelled flatten keeps its base tree")
 	}
 }
 
-func (w *world) trySettleVolumes() bool {
+func (w *world) trySettleVolumes(skip func(*membership.Volume) bool) bool {
 	for _, mv := range w.newestState().Volumes {
+		if skip(mv) {
+			continue
+		}
 		if mv.Pool == nil {
 			w.settleVolume(mv.Slot, mv.Data)
 			continue
