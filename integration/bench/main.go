@@ -177,6 +177,9 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	if tooLittle || len(b.rows) == 0 || noLoad || f.NArg() > 0 || noBaseline {
 		return errNothingToMeasure
 	}
+	if err := os.MkdirAll(*out, 0o755); err != nil { // before minutes of measurements
+		return err
+	}
 	err := b.session(ctx, *root, kind)
 	if err != nil && len(b.Cells) == 0 {
 		return err

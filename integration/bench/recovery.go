@@ -60,13 +60,16 @@ func (b *bencher) prepareTakeover(ctx context.Context, s *site) (trial, error) {
 	if err != nil {
 		return nil, err
 	}
-	return m.killAndRestore, m.growTo(ctx, volumeCounts[len(volumeCounts)-1])
+	return m.idleAndKill, m.growTo(ctx, volumeCounts[len(volumeCounts)-1])
 }
 
-func (m *manyVolumes) killAndRestore(ctx context.Context) error {
+func (m *manyVolumes) idleAndKill(ctx context.Context) error {
 	// A node that is short of CPU time after its restart gets no volumes back for ten minutes.
 	ctx, cancel := context.WithTimeout(ctx, stepMax+10*time.Minute)
 	defer cancel()
+	if err := m.measureIdle(ctx); err != nil {
+		return err
+	}
 	node, err := m.follower(ctx)
 	if err == nil {
 		err = m.measureKill(ctx, node)
