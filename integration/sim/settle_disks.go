@@ -59,7 +59,9 @@ const regionMoved = "long write gave a region a new place"
 
 // settleVolumes checks all volumes. A flatten that was just cancelled gets a second to free its
 // copies, which no report shows.
-func (w *world) settleVolumes() { w.settleVolumesExcept(func(*membership.Volume) bool { return false }) }
+func (w *world) settleVolumes() {
+	w.settleVolumesExcept(func(*membership.Volume) bool { return false })
+}
 
 func (w *world) settleVolumesExcept(skip func(*membership.Volume) bool) {
 	if w.trySettleVolumes(skip) {

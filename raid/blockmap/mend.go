@@ -12,7 +12,7 @@ import (
 //
 //   - Every block that a tree names is marked as allocated (MEND_BITMAP). Blocks may leak.
 //   - Snapshots that are newer than the head are dropped, and the head's generation rises above
-//     that of every entry (MEND_TABLE).
+//     that of every entry (MEND_TABLE). mend_table.go also ends interrupted deletions.
 //   - If the live tree names a block that was never stored, the entry returns to that of the newest
 //     snapshot, of which the lost block was a copy (MEND_TREE).
 //   - An unreadable leaf that only the live tree uses is replaced by one whose entries are marked
@@ -22,8 +22,8 @@ import (
 //     (MEND_TWICE).
 //
 // Other unreadable tree blocks are skipped, with all blocks below them. The head counts the logical
-// blocks that the live tree has lost. A snapshot whose deletion was lost may still name blocks that
-// were reused; that is not detected.
+// blocks that the live tree has lost. If both the head and the table have lost all of a deletion,
+// its snapshot may name blocks that were reused; that is not detected.
 
 const (
 	mendEntriesMax     = 1 << 14 // per turn
@@ -66,6 +66,8 @@ type mendItem struct {
 	live  bool   // it is in the live tree
 	owned bool   // and no snapshot shares the tree block that holds it
 	above uint64 // the tree block that holds it, unless it is a root
+
+	childless *Snapshot // the snapshot whose tree it is in, if that has no successor
 }
 
 // SetSalvages updates Config.Salvages. It has to be current before the owner admits requests.
@@ -114,30 +116,18 @@ func (m *Map) mend() {
 	m.commit(o)
 }
 
-// mendTable makes the snapshot table and the head agree on the parent of the live volume. Otherwise
-// deleting a snapshot would free blocks that the live volume still uses.
-func (m *Map) mendTable() {
-	k := &m.Snapshots
-	newest := uint32(0)
-	for i := range k.table {
-		if k.table[i].Gen >= m.head.gen {
-			k.table[i] = Snapshot{}
-			k.tabled(i)
-		}
-		newest = max(newest, k.table[i].Gen)
-	}
-	if k.table != nil && m.head.parent != 0 && k.slot(m.head.parent) < 0 {
-		m.head.parent = newest
-	}
-}
-
 func (m *Map) startMend(shared map[uint64]bool) {
 	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, unreadable: map[uint64]bool{},
 		shared: shared, pending: []mendItem{{e: m.head.clone.base}}}
 	for _, s := range m.Snapshots.table {
-		if s.Gen != 0 && s.Gen != m.head.deleting { // that tree names blocks that were freed
-			m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: s.root})
+		if s.Gen == 0 || s.Gen == m.head.deleting { // that tree names blocks that were freed
+			continue
 		}
+		root := mendItem{e: s.root}
+		if m.Snapshots.successors(&s) == 0 {
+			root.childless = &s
+		}
+		m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, root)
 	}
 	m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: m.head.root, live: true})
 }
@@ -147,6 +137,9 @@ func (m *Map) mendNext() bool {
 	w := &m.Snapshots.mender
 	item := w.pending[len(w.pending)-1]
 	place, named := m.named(item.depth, item.l, item.e)
+	if !m.checkChildless(item) {
+		return false
+	}
 	var children []mendItem
 	isData := item.depth == m.shape.levels
 	if named && isData && item.owned && w.named == nil && w.shared[place] {
@@ -184,14 +177,16 @@ func (m *Map) mendNext() bool {
 
 // noteNamed records a block of the live tree during the first walk.
 func (w *mender) noteNamed(place uint64) {
-	word, bit := place/64, uint64(1)<<(place%64)
-	if word >= uint64(len(w.named)) {
-		return
-	}
-	if w.named[word]&bit != 0 {
+	if w.isNamed(place) {
 		w.shared[place] = true
 	}
-	w.named[word] |= bit
+	if place/64 < uint64(len(w.named)) {
+		w.named[place/64] |= 1 << (place % 64)
+	}
+}
+
+func (w *mender) isNamed(place uint64) bool {
+	return place/64 < uint64(len(w.named)) && w.named[place/64]&(1<<(place%64)) != 0
 }
 
 // loseEntry marks a data entry as lost. It returns false if its leaf has to be read first.
@@ -292,7 +287,8 @@ func (m *Map) childrenOf(parent mendItem, b *block) (children []mendItem) {
 	owned := parent.live && m.ownsMap(parent.e, parent.depth, parent.l)
 	for i := range uint64(1) << m.shape.fanBits {
 		l := parent.l + i<<m.shape.bits(parent.depth+1)
-		children = append(children, mendItem{b.entry(i), parent.depth + 1, l, parent.live, owned, b.place})
+		children = append(children, mendItem{e: b.entry(i), depth: parent.depth + 1, l: l, live: parent.live,
+			owned: owned, above: b.place, childless: parent.childless})
 	}
 	if slices.ContainsFunc(children, func(child mendItem) bool { return !m.plausible(child.e) }) {
 		return nil

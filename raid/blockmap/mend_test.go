@@ -174,6 +174,7 @@ func init() {
 		s.write(0, filled(2))
 		older := s.versions(thin.Home)
 		s.create("b")
+		s.create("without blocks of its own")
 		s.salvage(older)
 		s.write(0, filled(3))
 		if list := s.ask(s.m.Snapshots.List).Snapshots; len(list) != 1 {

@@ -1,0 +1,112 @@
+package blockmap
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"testing"
+)
+
+// A lostDeletion is a volume with the snapshots a, b and c. Each has written one block, and b has
+// also replaced a block that c has replaced again. Then b is deleted.
+type lostDeletion struct {
+	*straight
+
+	a, c                  uint32
+	head, table, lastSlot uint64 // places; lastSlot is the table block of c
+
+	before, marked map[uint64][]byte // the head and the table, before the deletion and at its start
+}
+
+func newLostDeletion(t testing.TB) *lostDeletion {
+	d := &lostDeletion{straight: newStraight(t, thin), head: thin.Home, table: thin.Home + 1, lastSlot: thin.Home + 2}
+	d.write(0, filled(1))
+	for i := range perTable - 2 { // c gets a slot in the second block
+		d.create(fmt.Sprint("older", i))
+	}
+	d.write(perBlock, filled(2))
+	d.a = d.create("a")
+	d.write(2*perBlock, filled(3))
+	d.write(3*perBlock, filled(9))
+	b := d.create("b")
+	d.write(3*perBlock, filled(4))
+	d.c = d.create("c")
+	d.before = d.versions(d.head, d.table, d.lastSlot)
+	d.ask(func(t uint64) { d.m.Snapshots.Delete(t, b) })
+	d.marked = d.versions(d.head, d.table, d.lastSlot)
+	d.finishDeletions()
+	return d
+}
+
+func (d *lostDeletion) finishDeletions() {
+	for n := 0; d.m.Snapshots.Deleting() && n < 50; n++ {
+		d.m.Snapshots.Step(true)
+		d.settle()
+	}
+}
+
+// survives salvages the map with an older version of one block. It then deletes a and b, and
+// returns a complaint unless c and the live volume have kept their data.
+func (d *lostDeletion) survives(versions map[uint64][]byte, place uint64) (why string) {
+	defer func() {
+		if violation := recover(); violation != nil {
+			why = fmt.Sprint(violation)
+		}
+	}()
+	d.salvage(map[uint64][]byte{place: versions[place]})
+	list := d.ask(d.m.Snapshots.List).Snapshots
+	if !slices.ContainsFunc(list, func(s Snapshot) bool { return s.Gen == d.a }) {
+		return "snapshot a is gone"
+	}
+	for _, s := range list {
+		if s.Name == "a" || s.Name == "b" {
+			d.ask(func(t uint64) { d.m.Snapshots.Delete(t, s.Gen) })
+		}
+	}
+	d.finishDeletions()
+	for l := range uint64(4) {
+		p, _ := d.m.walk(d.m.head.root, l)
+		if place, _ := p[levelsMax].place(); !d.m.mayBeInUse(place) {
+			return fmt.Sprintf("live block %d is free", l)
+		}
+		want := filled(byte(l + 1))
+		if !bytes.Equal(d.read(0, l*perBlock, len(want)), want) || !bytes.Equal(d.read(d.c, l*perBlock, len(want)), want) {
+			return fmt.Sprintf("block %d has changed", l)
+		}
+	}
+	return ""
+}
+
+func init() {
+	// Only the head, or only the table, still shows the deletion.
+	stories["MEND_DELETION"] = func(t testing.TB) string {
+		oldHead, oldTable := newLostDeletion(t), newLostDeletion(t)
+		return oldHead.survives(oldHead.marked, oldHead.head) + oldTable.survives(oldTable.marked, oldTable.table)
+	}
+	// b is gone, but c still names it as its parent.
+	stories["MEND_PARENT"] = func(t testing.TB) string {
+		d := newLostDeletion(t)
+		return d.survives(d.before, d.lastSlot)
+	}
+	// b is back, but c no longer names it as its parent.
+	stories["MEND_CHILDLESS"] = func(t testing.TB) string {
+		d := newLostDeletion(t)
+		return d.survives(d.before, d.table)
+	}
+}
+
+// A rollback leaves a snapshot without a successor, which shares its older blocks with the live
+// volume.
+func TestAMendKeepsTheSnapshotOfARollback(t *testing.T) {
+	s := newStraight(t, thin)
+	s.write(perBlock, filled(1))
+	a := s.create("a")
+	s.write(0, filled(2))
+	undo := Snapshot{Name: "undo", ID: [16]byte{99}}
+	kept := s.ask(func(t uint64) { s.m.Snapshots.Rollback(t, a, undo) }).Snapshots[0].Gen
+	s.write(0, filled(3))
+	s.salvage(nil)
+	if why := s.has(0, 3) + s.has(kept, 2); why != "" {
+		t.Fatal(why)
+	}
+}
