@@ -14,6 +14,17 @@ import (
 // next epoch that begins has the new extents and the new size. The owner starts that epoch by a handoff to itself, so the data path never sees a
 // volume change its size.
 
+// growthState is the part of a Volume that tracks its growth.
+type growthState struct {
+	Growth *Growth `json:"growth,omitempty"` // nil: none is under way
+	// Unknown has the growths that the cluster may have planned before it was recovered. A recovery
+	// replaces the slice. Feature level 7.
+	Unknown []UnknownGrowth `json:"unknown,omitempty"`
+	// GrownFromBytes is the size before a growth, until an epoch with the new size is activated;
+	// otherwise 0. Feature level 16.
+	GrownFromBytes uint64 `json:"grown_from_bytes,omitempty"`
+}
+
 // Growth is the planned growth of a volume.
 type Growth struct {
 	SizeBytes uint64        `json:"size_bytes"` // the volume's new size

@@ -225,7 +225,8 @@ func (c *GrowPool) place(s *State, v *Volume) ([]raid.Extent, error) {
 		for mib := max(min(c.MiB, partMaxMiB), least); len(a.disks) > 0; mib = max(mib/2, least) {
 			a.bytes = mib << 20
 			extents, err := a.place(s)
-			w := Volume{Data: v.Data, GivenUp: v.GivenUp, Growth: &Growth{Extents: extents, Disks: disksOf(extents)}}
+			w := Volume{Data: v.Data, GivenUp: v.GivenUp}
+			w.Growth = &Growth{Extents: extents, Disks: disksOf(extents)}
 			if err == nil && len(extents)+len(v.Data.Extents) <= MaxExtents && w.GrowsOn(s.Working()) {
 				return extents, nil
 			}

@@ -169,9 +169,7 @@ type Volume struct {
 	Control    aoe.Control `json:"control"`
 	// GivenUp lists disks that were replaced while the volume needed them: their data are lost.
 	GivenUp raid.DiskSet `json:"given_up,omitempty"`
-	Growth  *Growth      `json:"growth,omitempty"` // nil: none is under way
-	// Unknown are the generations of growths that a former self may have had; a founding replaces the slice; feature level 7.
-	Unknown []UnknownGrowth `json:"unknown,omitempty"`
+	growthState
 
 	// Planned is the migration that has not started yet; one in progress is in Data.Dests. This and
 	// the following fields need feature level 9.
@@ -192,10 +190,6 @@ type Volume struct {
 	Origin *Origin `json:"origin,omitempty"` // nil: it is not a clone; feature level 10
 
 	Deletion
-
-	// GrownFromBytes is the size before a growth, until an epoch with the new size is activated;
-	// otherwise 0. Feature level 16.
-	GrownFromBytes uint64 `json:"grown_from_bytes,omitempty"`
 
 	known *extentTotals // of Data.Extents
 }
