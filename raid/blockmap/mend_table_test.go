@@ -69,9 +69,10 @@ func (d *lostDeletion) survives(versions map[uint64][]byte, place uint64) (why s
 		if place, _ := p[levelsMax].place(); !d.m.mayBeInUse(place) {
 			return fmt.Sprintf("live block %d is free", l)
 		}
-		want := filled(byte(l + 1))
-		if !bytes.Equal(d.read(0, l*perBlock, len(want)), want) || !bytes.Equal(d.read(d.c, l*perBlock, len(want)), want) {
-			return fmt.Sprintf("block %d has changed", l)
+		for _, gen := range []uint32{0, d.c} {
+			if want := filled(byte(l + 1)); !bytes.Equal(d.read(gen, l*perBlock, len(want)), want) {
+				return fmt.Sprintf("block %d has changed", l)
+			}
 		}
 	}
 	return ""
