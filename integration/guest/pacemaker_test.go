@@ -55,12 +55,12 @@ func testPacemaker(t *testing.T, protocol string) {
 		"fstype=ext4", "fstype=ext4 --disabled")
 	s.each(startPacemaker, hosts...)
 	s.each(slowGuests+"\n"+options+guide.Script("stonith create"), db1)
-	s.addAndRetireVolume(hosts)
 	s.each(guide.Script("mkfs")+`
 		crm_resource --resource srv --move --node db1
 		crm_resource --resource srv --meta --delete-parameter target-role
-		`+awaitMount+`
-		crm_resource --resource srv --clear`, db1)
+		`+awaitMount, db1)
+	s.addAndRetireVolume(hosts) // Pacemaker unfences a host again only if a resource may run there
+	s.each(awaitMount+"; crm_resource --resource srv --clear", db1)
 	s.writeThroughFailover(hosts[:1], func() {})
 
 	s.each(pauseWatchdog+`
