@@ -46,6 +46,9 @@ var stories = []struct{ name, backends, text string }{
 		a off -n b.example,c => 1 one host at a time
 		a monitor --volumes v3 => 1
 		a monitor --volumes , => 1 no volume
+		a off -n b --reset-volume v3 => 1
+		a off -n b --reset-volume v1 --via api => 1 needs via=reservation
+		a off -n b --reset-wait 3601 => 1 at most 3600
 		a monitor --via mask => 1 choose api or reservation
 		writers abc`},
 	{"unknown names", "api reservation", allOn + `

@@ -99,10 +99,14 @@ func (o *options) run(ctx context.Context, out, errOut io.Writer) error {
 	if err := o.valid(); err != nil || o.action == actionValidate {
 		return err
 	}
+	timeout := o.timeout
 	if o.action == actionOff {
 		poll.Sleep(ctx, time.Duration(o.delay)*time.Second)
+		if o.resetVolume != "" {
+			timeout += o.resetWait
+		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, time.Duration(o.timeout)*time.Second)
+	ctx, cancel := context.WithTimeout(ctx, time.Duration(timeout)*time.Second)
 	defer cancel()
 	switch o.action {
 	case actionCheck:

@@ -53,6 +53,8 @@ type options struct {
 	keyFile        string
 	stateDir       string
 	delay, timeout uint // seconds
+	resetVolume    string
+	resetWait      uint // seconds
 }
 
 // addFlags defines all options. On standard input and in the metadata they have underscores for dashes.
@@ -73,6 +75,9 @@ func (o *options) addFlags(f *pflag.FlagSet) {
 	f.StringVar(&o.keyFile, "key-file", "", "file with this machine's NVMe key (default /etc/nvme/hostkey)")
 	f.UintVar(&o.delay, "delay", 0, "seconds to wait before fencing")
 	f.UintVar(&o.timeout, "power-timeout", 40, "seconds after which an action has failed")
+	f.StringVar(&o.resetVolume, "reset-volume", "",
+		"with via=reservation: an unused volume that is fenced first, so that the host resets before its I/O fails")
+	f.UintVar(&o.resetWait, "reset-wait", 20, "seconds between fencing the reset volume and the others")
 	f.BoolP("verbose", "v", false, "has no effect: errors are always explained")
 	f.SetNormalizeFunc(func(_ *pflag.FlagSet, name string) pflag.NormalizedName {
 		name = strings.ReplaceAll(name, "_", "-")
@@ -155,8 +160,10 @@ func (o *options) valid() error {
 		return fmt.Errorf("there is no host %q: name one host at a time", o.plug)
 	case (aboutHost || o.action == actionValidate) && len(o.volumes()) == 0:
 		return errNoVolume
-	case o.delay > secondsMax || o.timeout > secondsMax:
-		return fmt.Errorf("delay and power_timeout are at most %d seconds", secondsMax)
+	case o.resetVolume != "" && o.via != viaReservation:
+		return errors.New("reset_volume needs via=reservation")
+	case max(o.delay, o.timeout, o.resetWait) > secondsMax:
+		return fmt.Errorf("delay, power_timeout and reset_wait are at most %d seconds", secondsMax)
 	case o.timeout == 0: // to Pacemaker's tools that means: no limit but the caller's
 		o.timeout = secondsMax
 	}

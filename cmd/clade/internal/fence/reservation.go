@@ -9,6 +9,7 @@ import (
 	"io/fs"
 	"path/filepath"
 	"slices"
+	"time"
 
 	"clade/cluster/core/nvme"
 	"clade/cluster/poll"
@@ -22,40 +23,69 @@ type reservationBackend struct {
 	volumes []*reservedVolume
 	self    string
 
+	// The fence on resetVolume makes the victim's watchdog check reset it. Until then, the victim
+	// keeps its other volumes, so that it passes no I/O errors on to its own clients.
+	resetVolume *reservedVolume // the first of volumes, or nil
+	resetWait   time.Duration
+
 	records records
 	kept    []registration // when the action began
 }
 
-// openNamespace is a variable for tests.
-var openNamespace = openDevice
+// These are variables for tests.
+var (
+	openNamespace = openDevice
+	awaitReset    = poll.Sleep
+)
 
 // newReservationBackend sorts the volumes in the same order on all hosts, so that two hosts that
-// fence each other meet at the first one. 'on' waits for the devices, because it runs at boot.
+// fence each other meet at the first one.
 func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (backend, error) {
 	kept, err := readRecords[registration](records(o.stateDir), registrationSuffix)
 	if err != nil {
 		return nil, err
 	}
 	b := &reservationBackend{self: o.self, records: records(o.stateDir), kept: kept}
-	for _, path := range list(o.volumeList) {
-		if !filepath.IsAbs(path) {
-			path = "/dev/clade/" + path
-		}
-		ns, nguid, err := openNamespace(path)
-		for errors.Is(err, fs.ErrNotExist) && o.action == actionOn && poll.Sleep(ctx, againAfter) {
-			ns, nguid, err = openNamespace(path)
-		}
+	for _, name := range list(o.volumeList) {
+		v, err := b.open(ctx, o, name, errOut)
 		if err != nil {
 			return nil, err
 		}
-		v := &reservedVolume{registrant: registrant{namespace: ns, host: o.self, pause: againAfter},
-			record: registration{Host: o.self, Device: path, NGUID: nguid}, records: b.records, errOut: errOut}
-		v.unfenced = slices.ContainsFunc(kept, func(x registration) bool { return x.NGUID == nguid })
-		v.pathUsed = slices.ContainsFunc(kept, func(x registration) bool { return x.Device == path })
 		b.volumes = append(b.volumes, v)
 	}
 	slices.SortFunc(b.volumes, func(x, y *reservedVolume) int { return cmp.Compare(x.record.NGUID, y.record.NGUID) })
+	if o.resetVolume == "" {
+		return b, nil
+	}
+	if b.resetVolume, err = b.open(ctx, o, o.resetVolume, errOut); err != nil {
+		return nil, err
+	}
+	b.resetWait = time.Duration(o.resetWait) * time.Second
+	b.volumes = slices.DeleteFunc(b.volumes, func(v *reservedVolume) bool {
+		return v.record.NGUID == b.resetVolume.record.NGUID
+	})
+	b.volumes = slices.Insert(b.volumes, 0, b.resetVolume)
 	return b, nil
+}
+
+// open finds a volume by its name or path. 'on' waits for the device, because it runs at boot.
+func (b *reservationBackend) open(ctx context.Context, o *options, path string, errOut io.Writer) (
+	*reservedVolume, error) {
+	if !filepath.IsAbs(path) {
+		path = "/dev/clade/" + path
+	}
+	ns, nguid, err := openNamespace(path)
+	for errors.Is(err, fs.ErrNotExist) && o.action == actionOn && poll.Sleep(ctx, againAfter) {
+		ns, nguid, err = openNamespace(path)
+	}
+	if err != nil {
+		return nil, err
+	}
+	v := &reservedVolume{registrant: registrant{namespace: ns, host: o.self, pause: againAfter},
+		record: registration{Host: o.self, Device: path, NGUID: nguid}, records: b.records, errOut: errOut}
+	v.unfenced = slices.ContainsFunc(b.kept, func(x registration) bool { return x.NGUID == nguid })
+	v.pathUsed = slices.ContainsFunc(b.kept, func(x registration) bool { return x.Device == path })
+	return v, nil
 }
 
 // validViaReservation checks the options that are special to via=reservation.
@@ -189,18 +219,13 @@ func (b *reservationBackend) exclude(ctx context.Context, host string) error {
 		return err
 	}
 	return b.each(func(v *reservedVolume) error {
-		if v.last == nil {
-			return v.fence(ctx, host)
+		if err := v.exclude(ctx, host, names); err != nil {
+			return err
 		}
-		if !v.hasJoined() && !v.selfIsFenced() { // as after a cleared reservation, or a switchover
-			if err := v.join(ctx, false); err != nil {
-				return err
-			}
-			if err := v.keepRecord(); err != nil {
-				return err
-			}
+		if v == b.resetVolume && !awaitReset(ctx, b.resetWait) {
+			return fmt.Errorf("cannot wait for host %s to reset: %w", host, ctx.Err())
 		}
-		return v.fenceHosts(ctx, names)
+		return nil
 	})
 }
 

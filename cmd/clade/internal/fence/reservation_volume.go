@@ -123,6 +123,22 @@ func (v *reservedVolume) join(ctx context.Context, endFence bool) error {
 	return nil
 }
 
+// exclude fences a host, which Clade knows by the names.
+func (v *reservedVolume) exclude(ctx context.Context, host string, names []string) error {
+	if v.last == nil {
+		return v.fence(ctx, host)
+	}
+	if !v.hasJoined() && !v.selfIsFenced() { // as after a cleared reservation, or a switchover
+		if err := v.join(ctx, false); err != nil {
+			return err
+		}
+		if err := v.keepRecord(); err != nil {
+			return err
+		}
+	}
+	return v.fenceHosts(ctx, names)
+}
+
 // fenceHosts returns when a report shows the fences, which it does only after the hosts' last
 // writes have ended.
 func (v *reservedVolume) fenceHosts(ctx context.Context, names []string) error {
