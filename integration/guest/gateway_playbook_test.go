@@ -35,8 +35,6 @@ func TestThePlaybookForGateways(t *testing.T) {
 	g.startWriters()
 	g.play(inventory, `gw1 +: ok=\d+ +changed=0 .*failed=0.*\ngw2 +: ok=\d+ +changed=0 .*failed=0`)
 	g.awaitWrites("a repeated run")
-
-	g.checkStateSurvived(g.crash(g.gatherServices()))
 	g.stopWriters()
 }
 

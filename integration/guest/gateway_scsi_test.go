@@ -22,19 +22,17 @@ func (o scsiOutcome) String() string { return [...]string{"failed", "skipped", "
 
 const (
 	allSuites = `$(iscsi-test-cu --list | grep -x 'ALL\.[^.]*')`
-	// The disk has a volume's block sizes.
-	addRAMDisk = `modprobe sd_mod; modprobe scsi_debug dev_size_mb=128 physblk_exp=3 lbpu=1
-		until [ -b /dev/sda ]; do sleep 1; done
-		`
+	// Like a volume, the loop device has no cache.
+	addLoopDevice = `truncate --size 128M /root/lun1; modprobe loop; losetup --direct-io=on /dev/loop0 /root/lun1
+		echo write through > /sys/block/loop0/queue/write_cache`
+	// racyTest has a random outcome on any storage: LIO confirms a logout before it has released
+	// the session's SCSI-2 reservation.
+	racyTest = "Reserve6.Logout"
 )
 
-// partialReads ask for 200 bytes of a block, which LIO passes on to a block device. That fails on
-// a volume, and hangs on the local disk.
-var partialReads = []string{"iSCSIResiduals.Read10Invalid", "iSCSIResiduals.Read10Residuals",
-	"iSCSIResiduals.Read12Residuals", "iSCSIResiduals.Read16Residuals"}
-
 // TestSCSIThroughGateways compares a LUN on Clade with one on a local file. LIO fails some tests
-// on any storage, and iscsi-test-cu counts a skipped test as passed.
+// on any storage, and iscsi-test-cu counts a skipped test as passed. LIO's two backstores have
+// different outcomes too, so each is compared with itself.
 func TestSCSIThroughGateways(t *testing.T) {
 	shared := newSharedSite(t, "")
 	needPrograms(t, map[string]string{"iscsi-test-cu": "libiscsi-bin"})
@@ -46,29 +44,38 @@ func TestSCSIThroughGateways(t *testing.T) {
 		"systemctl start dbus sys-kernel-config.mount\n"+
 		strings.Replace(g.step("gateways", "host connect data"), "data", "lun0", 1), gw1)
 	g.createTarget(gw1)
-	addLUN := setTPG + g.step("iscsi", "block create")
-	g.each(strings.NewReplacer("/dev/clade/lun0", "/root/lun1 128M write_back=false", "block", "fileio",
-		"lun0", "lun1", "=65535", "=4096").Replace(addLUN), gw1) // the most that a file allows
-	g.each(addRAMDisk+strings.NewReplacer("/dev/clade/lun0", "/dev/sda", "lun0", "lun2").Replace(addLUN), gw1)
+	g.onController(strings.Replace(g.step("gateways", "volume create data"), "data", "lun2", 1))
+	g.each(strings.Replace(g.step("gateways", "host connect data"), "data", "lun2", 1)+"\n"+addLoopDevice, gw1)
+	for _, changes := range [][]string{
+		{"/dev/clade/lun0", "/dev/loop0", "lun0", "lun1"},
+		{"/dev/clade/lun0", "/dev/clade/lun2 write_back=false", "lun0", "lun2", "block", "fileio", "=65535", "=4096"},
+		{"/dev/clade/lun0", "/root/lun3 128M write_back=false", "lun0", "lun3", "block", "fileio", "=65535", "=4096"},
+	} {
+		g.each(setTPG+strings.NewReplacer(changes...).Replace(g.step("iscsi", "block create")), gw1)
+	}
+	g.compareLUNs("block", 0, 1)
+	g.compareLUNs("fileio", 2, 3)
+}
 
-	onClade, onFile := g.runSCSITests(0, allSuites), g.runSCSITests(1, allSuites)
+func (g *gatewaySite) compareLUNs(backstore string, cladeLUN, fileLUN int) {
+	t := g.t
+	onClade, onFile := g.runSCSITests(cladeLUN, allSuites), g.runSCSITests(fileLUN, allSuites)
+	for try := 0; try < 30 && onClade[racyTest] < onFile[racyTest]; try++ {
+		maps.Copy(onClade, g.runSCSITests(cladeLUN, "ALL."+racyTest))
+		maps.Copy(onFile, g.runSCSITests(fileLUN, "ALL."+racyTest))
+	}
 	counts := map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(onFile)) {
-		counts[fmt.Sprintf("%v on the file, %v on Clade", onFile[name], onClade[name])]++
-		if onClade[name] >= onFile[name] || slices.Contains(partialReads, name) {
-			continue
-		}
-		// LIO has other code for block devices than for files.
-		onDisk, ran := g.runSCSITests(2, "ALL."+name)[name]
-		t.Logf("%s: %v on the file, %v on a local disk, %v on Clade", name, onFile[name], onDisk, onClade[name])
-		if !ran || onClade[name] < onDisk {
-			t.Errorf("%s is worse only on Clade", name)
+		outcomes := fmt.Sprintf("%v on the file, %v on Clade", onFile[name], onClade[name])
+		counts[outcomes]++
+		if onClade[name] < onFile[name] {
+			t.Errorf("%s, %s: %s", backstore, name, outcomes)
 		}
 	}
-	t.Log(counts)
+	t.Log(backstore, counts)
 	for _, name := range []string{"Write16.Simple", "Unmap.Simple", "WriteSame16.Simple", "ProutReserve.Simple"} {
-		if onClade[name] != scsiPassed {
-			t.Errorf("%s: %v on Clade", name, onClade[name])
+		if onClade[name] != scsiPassed || onFile[name] != scsiPassed {
+			t.Errorf("%s, %s: %v on the file, %v on Clade", backstore, name, onFile[name], onClade[name])
 		}
 	}
 }

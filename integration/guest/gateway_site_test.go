@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"clade/cluster/core/report"
 	"clade/integration/lab"
 )
 
@@ -23,13 +24,17 @@ var gatewayPackages = []string{"pacemaker", "pacemaker-cli-utils", "corosync", "
 // gatewayExamples turns the guides' addresses and sizes into the lab's.
 var gatewayExamples = strings.NewReplacer("10.0.2.", "10.79.0.", "10.0.1.11", "10.78.0.1", "1TiB", "128MiB")
 
-// prepareGateway gives the system on disk $0 the files in $1, and the address $2. It keeps a
-// generator that nfsdcld needs from prepareHost.
+// prepareGateway gives the system on disk $0 the files in $1, and the address $2. It keeps
+// from prepareHost what nfsdcld and LIO need at boot. The init scripts only duplicate systemd's
+// units, and triple the time of systemctl enable.
 const prepareGateway = `mkdir $0.new; mount -o loop $0 $0.new
 install -D -t $0.new/usr/local/sbin testdata/gateway-writer
 cd $0.new
 cp -rT $1 root/.ssh
 install -D -t etc/systemd/system-generators usr/lib/systemd/system-generators/rpc-pipefs-generator
+mkdir etc/systemd/system/basic.target.d
+printf '[Unit]\nWants=sys-kernel-config.mount\n' > etc/systemd/system/basic.target.d/configfs.conf
+find etc/init.d etc/rc?.d ! -type d ! -name '*nfs*' -delete
 printf '\tup %s\n' "$2" >> etc/network/interfaces
 cd /; umount $0.new`
 
@@ -84,39 +89,23 @@ func (g *gatewaySite) step(page, words string) string {
 	return gatewayExamples.Replace(g.page(page).Script(words))
 }
 
-// active returns the gateway that has a floating address, once one has it.
-func (g *gatewaySite) active(address string) *sharedHost {
-	for range 60 {
-		for _, h := range g.gateways {
-			if h.m != nil && h.sh("ip -br address show to "+address) != "" {
-				return h
-			}
-		}
-		time.Sleep(5 * time.Second)
-	}
-	g.t.Fatalf("no gateway has %s", address)
-	return nil
-}
-
-func (g *gatewaySite) peer(h *sharedHost) *sharedHost { return g.gateways[2-h.number] }
-
 // volume returns what Clade reports about a volume.
-func (g *gatewaySite) volume(name string) (slot uint8, allocatedBytes uint64) {
+func (g *gatewaySite) volume(name string) *report.VolumeStatus {
 	g.t.Helper()
 	status, err := g.lab.AskNode(within(g.t, time.Minute), "n1")
 	must(g.t, err)
-	for _, v := range status.Volumes {
-		if v.Name == name {
-			return uint8(v.Slot), v.Space.UsedBytes
+	for i := range status.Volumes {
+		if v := &status.Volumes[i]; v.Name == name {
+			return v
 		}
 	}
 	g.t.Fatalf("there is no volume %s", name)
-	return 0, 0
+	return nil
 }
 
 // killOwner kills the node that serves a volume, and returns its name.
 func (g *gatewaySite) killOwner(volume string) string {
-	slot, _ := g.volume(volume)
+	slot := uint8(g.volume(volume).Slot)
 	owner, err := lab.OwnerOf(within(g.t, time.Minute), g.lab, slot)
 	must(g.t, err)
 	must(g.t, g.lab.Do(lab.FaultKillAll, owner))

@@ -2,6 +2,7 @@ package guest
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -11,12 +12,11 @@ import (
 )
 
 const (
-	iscsiAddress = "10.79.0.20"
-	nfsAddress   = "10.79.0.21"
-	iscsiTarget  = "iqn.2026-01.com.example:clade"
-	setTPG       = "tpg=/iscsi/" + iscsiTarget + "/tpg1\n"
+	nfsAddress  = "10.79.0.21"
+	iscsiTarget = "iqn.2026-01.com.example:clade"
+	setTPG      = "tpg=/iscsi/" + iscsiTarget + "/tpg1\n"
 
-	awaitGateways = "until crm_mon -1 | grep 'Online: . gw1 gw2'; do sleep 10; done\n"
+	awaitGateways = "until crm_mon -1 | grep 'Online: . gw1 gw2'; do sleep 5; done\n"
 	// Stickiness keeps the services where they are, so any failure is unexpected.
 	expectNoFailures = "crm_resource --wait; crm_mon -1r | tee /run/status\n! grep -E 'Failed|Stopped' /run/status"
 )
@@ -24,10 +24,11 @@ const (
 // slowGateways extends the timeouts, because an emulated guest may pause for seconds. It also
 // starts the services that the installation of their packages would have started.
 var slowGateways = strings.NewReplacer(
-	"watchdog-timeout = 10", "watchdog-timeout = 40",
-	" --corosync_conf", " totem token=20000 --corosync_conf",
+	"watchdog-timeout = 10", "watchdog-timeout = 30",
+	" --corosync_conf", " totem token=10000 --corosync_conf",
 	"pcs resource defaults", strings.ReplaceAll(slowGuests, "\n", "; ")+"; pcs resource defaults",
 	"via=reservation", "via=reservation power_timeout=120",
+	"reset_wait=20", "reset_wait=30",
 	"--group", "op start timeout=300 op stop timeout=300 op monitor interval=120 timeout=300 --group",
 	"replacement_timeout -v 180", "replacement_timeout -v 600",
 	"apt install targetcli-fb", "systemctl enable --now rtslib-fb-targetctl",
@@ -40,10 +41,13 @@ func (g *gatewaySite) follow(page, words string, hosts ...*sharedHost) {
 
 func TestTheGuidesToGateways(t *testing.T) {
 	g := newGatewaySite(newSharedSite(t, ""), "gw1", "gw2", "client")
+	gw1, gw2 := g.gateways[0], g.gateways[1]
 	g.setUpPair()
 	g.addVolumes("lun0", "files")
+	g.each("crm_standby --node gw2 --update on", gw1) // so that each fault hits both services
 	g.setUpISCSI()
 	g.setUpNFS()
+	g.each("crm_standby --node gw2 --delete", gw1)
 	g.connectClient("ChangeThisSecret")
 	g.startWriters()
 
@@ -52,22 +56,24 @@ func TestTheGuidesToGateways(t *testing.T) {
 	must(t, g.lab.Do(lab.FaultRestart, owner))
 	g.clade("status --wait --nodes 3 --timeout 5m")
 
-	first := g.gatherServices()
-	second := g.crash(first)
-	g.checkStateSurvived(second)
+	g.each(g.step("gateways", "node standby")+"; crm_resource --wait\n"+g.step("gateways", "node unstandby"), gw1)
+	g.expectFailover("a planned move", gw2)
 
-	g.powerOn("default", first)
-	g.each(awaitGateways+expectNoFailures, second)
-	must(t, second.m.Freeze())
-	g.awaitWrites("the active gateway froze")
-	must(t, second.m.Thaw())
-	second.awaitReset("")
-	g.awaitWrites("the frozen gateway thawed")
-	g.checkStateSurvived(first)
+	g.crash(gw2)
+	g.expectFailover("the active gateway was killed", gw1)
+
+	g.rejoin(gw2)
+	g.freezeUntilFenced(gw1)
+	g.expectFailover("the active gateway froze and thawed", gw2)
+
+	g.rejoin(gw1)
+	g.each("pcs stonith fence gw2", gw1)
+	gw2.awaitReset("")
+	g.expectFailover("the active gateway was fenced while it ran", gw1)
 	g.stopWriters()
 
-	g.manageLUN(first)
-	g.manageExport(first)
+	g.manageLUN(gw1)
+	g.manageExport(gw1)
 }
 
 func (g *gatewaySite) setUpPair() {
@@ -92,7 +98,7 @@ func (g *gatewaySite) addVolumes(names ...string) {
 func (g *gatewaySite) setUpISCSI() {
 	g.follow("iscsi", "apt install", g.gateways...)
 	g.follow("iscsi", "mkfs", g.gateways[0])
-	g.createTarget(g.active(iscsiAddress))
+	g.createTarget(g.gateways[0])
 }
 
 func (g *gatewaySite) createTarget(active *sharedHost) {
@@ -109,31 +115,30 @@ func (g *gatewaySite) setUpNFS() {
 	g.each(expectNoFailures, g.gateways[0])
 }
 
-// gatherServices moves both services to one gateway, as for maintenance, and returns that gateway.
-func (g *gatewaySite) gatherServices() *sharedHost {
-	from := g.active(nfsAddress)
-	if g.active(iscsiAddress) != from { // both services shall move
-		g.moveServices(from)
-		g.awaitWrites("a planned move of NFS")
-		from = g.peer(from)
+func (g *gatewaySite) crash(h *sharedHost) {
+	must(g.t, h.m.signal(syscall.SIGKILL))
+	must(g.t, h.m.Close())
+	h.m = nil
+}
+
+// freezeUntilFenced thaws a gateway at the worst moment: its writes would fail, but the clients
+// are still connected to it.
+func (g *gatewaySite) freezeUntilFenced(h *sharedHost) {
+	must(g.t, h.m.Freeze())
+	for _, name := range []string{"lun0", "files"} {
+		wait.Until(g.t, h.name+" is fenced from "+name, func() bool {
+			return slices.Contains(g.volume(name).Reservation.Fenced, h.name)
+		})
 	}
-	g.moveServices(from)
-	g.awaitWrites("a planned move")
-	return g.peer(from)
+	must(g.t, h.m.Thaw())
+	h.awaitReset("softdog")
 }
 
-// crash kills the active gateway, and returns the other one once the clients write again.
-func (g *gatewaySite) crash(active *sharedHost) *sharedHost {
-	must(g.t, active.m.signal(syscall.SIGKILL))
-	must(g.t, active.m.Close())
-	active.m = nil
-	g.awaitWrites("the active gateway was killed")
-	return g.peer(active)
-}
-
-func (g *gatewaySite) moveServices(from *sharedHost) {
-	script := g.step("gateways", "node standby") + "; crm_resource --wait\n" + g.step("gateways", "node unstandby")
-	g.each(strings.ReplaceAll(script, "gw1", from.name)+"\n"+expectNoFailures, from)
+// rejoin boots a gateway, and waits until it could take over.
+func (g *gatewaySite) rejoin(h *sharedHost) {
+	g.powerOn("default", h)
+	g.each(awaitGateways+"until grep -rq files /run/fence_clade; do sleep 3; done\n"+expectNoFailures, h)
+	g.awaitWrites("a gateway rejoined")
 }
 
 // connectClient logs in as two initiators. The first one has /dev/sda, and the second /dev/sdb.
@@ -191,9 +196,12 @@ func (g *gatewaySite) awaitWrites(event string) {
 	g.t.Logf("STALL after %s: %s", event, strings.TrimSuffix(stalls, ","))
 }
 
-func (g *gatewaySite) checkStateSurvived(active *sharedHost) {
+// expectFailover checks that the writers continue, and keep their reservation and their lock.
+func (g *gatewaySite) expectFailover(event string, active *sharedHost) {
+	g.awaitWrites(event)
 	g.each(identifyLUN+" | cmp - /run/identity\n"+secondIsExcluded, g.client)
-	g.each(`grep 'type: lock' /proc/fs/nfsd/clients/*/states`, active)
+	g.each(`grep 'type: lock' /proc/fs/nfsd/clients/*/states; mountpoint /etc/rtslib-fb-target`+"\n"+
+		expectNoFailures, active)
 }
 
 func (g *gatewaySite) stopWriters() {
@@ -210,10 +218,7 @@ func (g *gatewaySite) stopWriters() {
 
 func (g *gatewaySite) manageLUN(active *sharedHost) {
 	g.each("dd if=/dev/urandom of=/dev/sda bs=1M seek=32 count=32 oflag=direct", g.client)
-	allocated := func() uint64 {
-		_, bytes := g.volume("lun0")
-		return bytes
-	}
+	allocated := func() uint64 { return g.volume("lun0").Space.UsedBytes }
 	before := wait.For(g.t, "the data is allocated", allocated, func(bytes uint64) bool { return bytes >= 32<<20 })
 	g.each("blkdiscard --force /dev/sda", g.client)
 	wait.For(g.t, "UNMAP has freed space", allocated, func(bytes uint64) bool { return bytes < before/2 })

@@ -10,9 +10,10 @@
     nfs: "{{ nfs_address is defined }}"
     luns: "{{ (iscsi_volumes | default('')).split() | map('split', ':') | list }}"
     exports: "{{ (nfs_volumes | default('')).split() | map('split', ':') | list }}"
-    state_volumes: [[iscsi-state, 64MiB], [nfs-state, 64MiB]]
+    state_volumes: [[iscsi-state, 64MiB], [nfs-state, 64MiB], [gateway-reset, 16MiB]]
     volumes: "{{ state_volumes + luns + exports }}"
     names: "{{ volumes | map('first') | list }}"
+    fenced: "{{ names | reject('eq', 'gateway-reset') | list }}"
     # A configured gateway comes first, so that a reinstalled one gets the existing key.
     first: "{{ (groups.gateways | map('extract', hostvars) | selectattr('facts.stdout', 'search', 'gateways$')
       | map(attribute='inventory_hostname') | list + groups.gateways)[0] }}"
@@ -168,13 +169,15 @@
         {{ functions }}
         if ! exists clade; then
           pcs resource defaults update resource-stickiness=100
-          pcs stonith create clade fence_clade via=reservation volumes={{ names | sort | join(',') }} \
+          pcs property set fence-reaction=panic
+          pcs stonith create clade fence_clade via=reservation volumes={{ fenced | sort | join(',') }} \
+            reset_volume=gateway-reset reset_wait=20 \
             pcmk_host_list="{{ groups.gateways | join(' ') }}" pcmk_reboot_action=off meta provides=unfencing
           echo created
         fi
         listed=$(crm_resource --resource clade --get-parameter volumes)
         volumes=$listed
-        for volume in {{ names | join(' ') }}; do
+        for volume in {{ fenced | join(' ') }}; do
           echo ,$volumes, | grep -qF ,$volume, || volumes=$volumes,$volume
         done
         [ $volumes = $listed ] || { pcs stonith update clade volumes=$volumes; echo $volumes; }
@@ -233,7 +236,7 @@
           for name in {{ luns | map('first') | join(' ') }}; do
             [ -d core/iblock_*/$name ] || change /backstores/block create $name /dev/clade/$name
             if ! readlink $tpg/lun/*/* | grep -q "/$name$"; then
-              change /backstores/block/$name set attribute force_pr_aptpl=1 emulate_tpu=1 emulate_tpws=1 \
+              change /backstores/block/$name set attribute force_pr_aptpl=1 emulate_tpu=1 \
                 max_unmap_lba_count=1048576 max_write_same_len=65535
               change $cli/luns create /backstores/block/$name
             fi
