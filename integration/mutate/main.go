@@ -41,7 +41,7 @@ func main() {
 	flag.StringVar(&o.run, "run", "^(Test|Fuzz|Example)", "run only the tests that match this `pattern`")
 	flag.IntVar(&o.sample, "sample", 0, "try a random sample of `n` mutants of each package")
 	flag.Uint64Var(&o.seed, "seed", 0, "the seed of the sample (default a random one)")
-	flag.DurationVar(&o.budget, "budget", time.Second, "CPU time after which a mutant gets no further test")
+	flag.DurationVar(&o.budget, "budget", 2*time.Second, "CPU time after which a mutant gets no further test")
 	flag.Usage = func() {
 		fmt.Fprintln(os.Stderr, "usage: go run ./integration/mutate [flags] [./PACKAGE... FILE.go... FILE_test.go...]")
 		flag.PrintDefaults()

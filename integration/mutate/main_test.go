@@ -126,3 +126,28 @@ func TestSurvivorsAreListed(t *testing.T) {
 	o.testFiles = []string{"p_test.go"}
 	expect(tree, "new.go:2:21: always false: b  [never true in a test]", " 50%  .: caught 1 of 2 mutants; 2 exist")
 }
+
+func TestWhichTestsShareAProcess(t *testing.T) {
+	var tests []*test
+	for _, name := range strings.Fields("a1 b1 a2 a3") {
+		tests = append(tests, &test{binary: name[:1], name: name, baseline: result{cpu: time.Second}})
+	}
+	for name, c := range map[string]struct {
+		size int
+		cpu  time.Duration
+		last string
+	}{
+		"those of one binary": {9, time.Minute, "a3"},
+		"up to a number":      {2, time.Minute, "a2"},
+		"within the budget":   {9, 3 * time.Second, "a2"},
+		"at least one":        {9, 0, "a1"},
+	} {
+		b, rest := nextBatch(tests, c.size, c.cpu)
+		if b[len(b)-1].name != c.last || slices.Contains(b, tests[1]) || len(b)+len(rest) != len(tests) {
+			t.Errorf("%s: %d tests up to %s, and %d are left", name, len(b), b[len(b)-1].name, len(rest))
+		}
+	}
+	if got := batch(tests).lastStarted("=== RUN   a3\n=== RUN   b1\n=== RUN   b1/x\n"); got.name != "b1" {
+		t.Errorf("%s has failed", got.name)
+	}
+}
