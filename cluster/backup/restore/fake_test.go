@@ -3,6 +3,7 @@ package restore
 import (
 	"cmp"
 	"context"
+	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -26,10 +27,13 @@ const dataBytes = 4 * backup.BlockBytes
 type fake struct {
 	report.Status
 	receiving    map[uint64]*wire.Receiving
-	freeBytes    uint64
+	offer        *api.VolumeOffer
 	foreignShelf int
 	repositories []api.BackupRepository
 	schedules    []api.BackupSchedule
+
+	snapshotSchedule *wire.Schedule // of every volume
+	groupSchedule    api.Schedule   // of every group
 
 	fault func(request string) error
 	log   []string // the requests that have succeeded
@@ -38,7 +42,8 @@ type fake struct {
 func newFake() *fake {
 	return &fake{Status: report.Status{Cluster: "new", FeatureLevel: int(membership.CapBackups),
 		Shelves: []api.Shelf{{Number: 7, State: api.ShelfActive, Slots: &api.SlotRange{}}}},
-		receiving: map[uint64]*wire.Receiving{}, freeBytes: 1 << 30, fault: func(string) error { return nil }}
+		receiving: map[uint64]*wire.Receiving{}, offer: &api.VolumeOffer{FreeBytes: 1 << 30},
+		fault: func(string) error { return nil }}
 }
 
 func (f *fake) do(format string, args ...any) error {
@@ -50,17 +55,20 @@ func (f *fake) do(format string, args ...any) error {
 	return err
 }
 
-func (f *fake) status(context.Context) (*report.Status, error) { return new(f.Status), nil }
+func (f *fake) status(context.Context) (*report.Status, error) {
+	return new(f.Status), f.fault("status")
+}
 
 func (f *fake) snapshots(_ context.Context, volume uint64) (*wire.SnapshotReply, error) {
-	if part := f.receiving[volume]; part != nil {
-		return &wire.SnapshotReply{Receiving: part}, nil
+	reply := &wire.SnapshotReply{Receiving: f.receiving[volume], Schedule: f.snapshotSchedule}
+	if reply.Receiving == nil {
+		reply.ClonedFrom = f.Volumes[volume-1].CopyOf
 	}
-	return &wire.SnapshotReply{ClonedFrom: f.Volumes[volume-1].CopyOf}, nil
+	return reply, f.fault("inspect")
 }
 
 func (f *fake) CapacityFor(context.Context, api.CapacityOptions) (*api.Capacity, error) {
-	return &api.Capacity{NewVolume: &api.VolumeOffer{FreeBytes: f.freeBytes}}, nil
+	return &api.Capacity{NewVolume: f.offer}, f.fault("capacity")
 }
 
 func (f *fake) CreateVolume(_ context.Context, spec api.VolumeSpec) (*api.Volume, error) {
@@ -68,7 +76,7 @@ func (f *fake) CreateVolume(_ context.Context, spec api.VolumeSpec) (*api.Volume
 	switch err := cmp.Or(service.CheckVolumeSpec(spec), f.fault("check "+spec.Layout+" "+spec.Class)); {
 	case err != nil:
 		return nil, err
-	case cmp.Or(spec.Layout, v.Layout) != v.Layout || spec.Class == "tape":
+	case cmp.Or(spec.Layout, v.Layout) != v.Layout, spec.Class == "tape", spec.UnitBytes == 8192, spec.MACs == 4:
 		return nil, &api.Error{Refused: true, Code: api.CodeTooFewNodes, Message: "too few disks"}
 	case spec.DryRun:
 		return v, nil
@@ -95,7 +103,7 @@ func (f *fake) SetSchedule(_ context.Context, name string, x api.Schedule) (*api
 }
 
 func (f *fake) CreateHost(_ context.Context, spec api.HostSpec) (*api.Host, error) {
-	return nil, f.do("register %s", spec.Name)
+	return nil, f.do("register %s nvme=%t", spec.Name, spec.NVMe != nil)
 }
 
 func (f *fake) Attach(_ context.Context, volume, host string, _ api.AttachOptions) (*api.Attachment, error) {
@@ -103,30 +111,35 @@ func (f *fake) Attach(_ context.Context, volume, host string, _ api.AttachOption
 }
 
 func (f *fake) Create(_ context.Context, spec api.GroupSpec) (*api.Group, error) {
-	return &api.Group{}, f.do("group %s %v", spec.Name, spec.Volumes)
+	return &api.Group{Schedule: f.groupSchedule}, f.do("group %s %v", spec.Name, spec.Volumes)
 }
 
 func (f *fake) Add(_ context.Context, spec api.ShelfSpec) (*api.Shelf, error) {
+	if err := f.do("claim %d", *spec.Number); err != nil {
+		return nil, err
+	}
 	shelf := api.Shelf{Number: *spec.Number, State: api.ShelfRejected}
 	if shelf.Number != f.foreignShelf {
 		shelf.State, shelf.Slots = api.ShelfActive, &api.SlotRange{}
 	}
-	f.Shelves = append(f.Shelves, shelf)
+	others := slices.DeleteFunc(slices.Clone(f.Shelves), func(x api.Shelf) bool { return x.Number == shelf.Number })
+	f.Shelves = append(others, shelf)
 	return &shelf, nil
 }
 
 func (f *fake) Update(_ context.Context, change api.Settings) (*api.Settings, error) {
-	return nil, f.do("default %s", change.DefaultAccess)
+	others := "strict=" + change.DefaultStrict + " shelves=" + change.AutoShelves
+	return nil, f.do("default %s", cmp.Or(change.DefaultAccess, others))
 }
 
 type fakeBackups struct{ *fake }
 
 func (f fakeBackups) Repositories(context.Context) ([]api.BackupRepository, error) {
-	return f.repositories, nil
+	return f.repositories, f.fault("repositories")
 }
 
 func (f fakeBackups) Schedules(context.Context) ([]api.BackupSchedule, error) {
-	return f.schedules, nil
+	return f.schedules, f.fault("schedules")
 }
 
 func (f fakeBackups) SetSchedule(_ context.Context, x api.BackupSchedule, _ api.ActionOptions) (*api.Result, error) {
@@ -143,7 +156,8 @@ type fakeWriter struct {
 }
 
 func (f *fake) begin(_ context.Context, t blocks.Transfer) (writer, bool, error) {
-	return fakeWriter{f, t.Volume}, false, f.fault("begin")
+	err := f.fault("begin")
+	return fakeWriter{f, t.Volume}, f.receiving[t.Volume] == nil, err
 }
 
 func (w fakeWriter) Write(_ context.Context, spans []blocks.Span, run []byte) error {
@@ -160,7 +174,7 @@ func (w fakeWriter) Finish(context.Context) error {
 	return w.do("open id:%d", w.volume)
 }
 
-func (*fake) List(context.Context, string) ([]backup.Series, error) { return nil, nil }
+func (f *fake) List(context.Context, string) ([]backup.Series, error) { return nil, f.fault("list") }
 
 func (*fake) Restore(ctx context.Context, b backup.Backup, _ string, to backup.Target) (_ []backup.Span, err error) {
 	for at := to.ResumeAt; at < dataBytes && err == nil; at += backup.BlockBytes {
@@ -196,12 +210,16 @@ func requestFor(scope Scope, backups ...backup.Backup) Request {
 	return q
 }
 
-// expect runs a restore, and looks for texts in its requests, differences, warnings and errors. A
-// text that begins with ! must be absent.
+func (f *fake) plan(t *testing.T, q Request) (*Plan, error) {
+	return NewPlan(t.Context(), Cluster{f, f, f, f, f, fakeBackups{f}}, q)
+}
+
+// expect runs a restore, and looks for texts in its requests, results, warnings and errors. A text
+// that begins with ! must be absent.
 func (f *fake) expect(t *testing.T, q Request, texts ...string) {
 	t.Helper()
 	f.log = nil
-	p, err := NewPlan(t.Context(), Cluster{f, f, f, f, f, fakeBackups{f}}, q)
+	p, err := f.plan(t, q)
 	if err != nil || f.log != nil {
 		t.Fatalf("the plan: %v, with the changes %q", err, f.log)
 	}
@@ -209,10 +227,11 @@ func (f *fake) expect(t *testing.T, q Request, texts ...string) {
 	say := func(text string) { said = append(said, text) }
 	err = p.Run(t.Context(), f, Hooks{Warn: say, Progress: func(p backup.Progress) { say("waiting: " + p.Waiting) }})
 	for _, j := range p.Jobs {
-		if err := cmp.Or(j.Err, err); err != nil {
+		if err := errors.Join(j.Err, err); err != nil {
 			say("error: " + err.Error())
 		}
 		for _, m := range j.Members {
+			say(fmt.Sprintf("%s: %s %v skipped=%t", m.Name, m.Address, m.Hosts, m.Skipped))
 			said = append(said, m.Differences...)
 		}
 	}

@@ -29,6 +29,10 @@ func TestAnNVMeHostIsNotKnownByItsNameAlone(t *testing.T) {
 		"another NQN":       {has("a", nqn+"2", from, api.AuthKey), refused + "a different host"},
 		"any source":        {has("a", nqn, "", api.AuthKey), refused + "a different host"},
 		"no authentication": {has("a", nqn, from, api.AuthNone), refused + "a different host"},
-		"another name":      {has("b", nqn, from, api.AuthKey), refused + "has its address or NQN"},
+		"an unrelated host": {has("b", nqn+"2", from, api.AuthKey), "register a|attach id:1 a"},
+		"a site without a SAN": {all(has("a", nqn, from, api.AuthKey), func(f *fake, q *Request) {
+			f.Nodes[0].NoSAN, q.Jobs[0].Backup.Site.Hosts[0].MACs = true, []string{"02:00:00:00:00:0a"}
+		}), "attach id:1 a"},
+		"another name": {has("b", nqn, from, api.AuthKey), refused + "has its address or NQN"},
 	})
 }

@@ -99,7 +99,11 @@ func TestAddressesAndSpace(t *testing.T) {
 				j.Backup.Volumes[0].Settings.Address = ""
 			}
 		}, "far e7.4|db e7.2|web e7.1|slot 257|an older release"},
-		"space for three": {func(f *fake, _ *Request) { f.freeBytes = 4*dataBytes - 1 },
+		"the free space is unknown": {func(f *fake, _ *Request) { f.offer = nil }, "create web|!error"},
+		"or for another layout": {func(f *fake, _ *Request) { f.offer = &api.VolumeOffer{Refusal: "too few disks"} },
+			"create web|!error"},
+		"or is not told": {func(f *fake, _ *Request) { f.fault = failAt("capacity", errKilled) }, "killed|!create"},
+		"space for three": {func(f *fake, _ *Request) { f.offer.FreeBytes = 4*dataBytes - 1 },
 			"create db|not enough space for web|!create web"},
 	})
 }
@@ -124,11 +128,13 @@ func TestNoVolumeOpensToMoreHosts(t *testing.T) {
 		q.Hosts = true
 		return q
 	}, map[string]scenario{
-		"restored":         {nil, "register a|register b|nobody|open id:1\nattach id:1 a|!id:1 b"},
-		"only offered":     {func(_ *fake, q *Request) { q.Hosts = false }, "nobody|--hosts|!register|!attach id"},
+		"restored": {nil, "register a|register b|nobody|open id:1\nattach id:1 a|!id:1 b"},
+		"only offered": {func(_ *fake, q *Request) { q.Hosts = false },
+			"nobody|not attached to a; --hosts|!register|!attach id"},
 		"moved since":      {changed(attachedTo("a"), attachedTo("b")), "nobody|!attach id|has changed"},
 		"restricted since": {changed(settings{}, attachedTo("b")), "nobody|attach id:1 b"},
 		"opened since":     {changed(attachedTo("a"), settings{}), "nobody|attach id:1 a"},
+		"unmasked since":   {changed(settings{Masked: true}, settings{}), "nobody|!attach id"},
 		"masked":           {func(_ *fake, q *Request) { q.original().Masked = true }, "nobody|!attach id|mask list"},
 		"a copy from an older release": {func(_ *fake, q *Request) {
 			*q.original() = attachedTo()
@@ -175,6 +181,21 @@ func TestSchedules(t *testing.T) {
 			f.repositories = renamed
 			q.Jobs[0].Backup.LockedUntil = time.Now()
 		}, "repository set old --lock"},
+		"a schedule of each kind": {func(f *fake, q *Request) {
+			f.repositories = []api.BackupRepository{{Name: "old", URL: "/nas"}, {Name: "cloud"}}
+			q.original().Backups = []api.BackupSchedule{{Repository: "cloud", Volume: "db"}}
+			q.Jobs[0].Backup.Site.Backups = []api.BackupSchedule{{Repository: "nas", Label: "gold"}}
+		}, "back up volume db to cloud|back up label gold to old|!--lock"},
+		"a renamed group": {func(f *fake, q *Request) { f.repositories, q.Jobs[0].Group = renamed, "copy" },
+			"group pg does not cover it|!back up group"},
+		"another directory": {func(f *fake, q *Request) {
+			f.repositories = []api.BackupRepository{{Name: "nas", URL: "/other"}}
+			q.Jobs[0].Backup.LockedUntil = time.Now()
+		}, "!back up|!--lock"},
+		"a drill with object lock": {func(f *fake, q *Request) {
+			f.repositories = []api.BackupRepository{{URL: "/nas", ReadOnly: true}}
+			q.Jobs[0].Backup.LockedUntil = time.Now()
+		}, "!--lock"},
 		"no repository": {nil, "!back up|add repository nas"},
 		"a drill": {func(f *fake, _ *Request) {
 			f.repositories = []api.BackupRepository{{URL: "/nas", ReadOnly: true}}
@@ -188,8 +209,36 @@ func TestARepeatedRestoreContinues(t *testing.T) {
 	for name, s := range map[string]scenario{
 		"the same backup": {func(_ *fake, q *Request) { *q = requestFor(Volumes, first) },
 			"!create|!block 1|run1 block 2|open id:1"},
-		"a newer one exists":   {func(_ *fake, q *Request) { q.Newest = true }, "!block 1|run1 block 2|continues with"},
+		"a newer one exists": {func(_ *fake, q *Request) { q.Newest = true }, "!block 1|run1 block 2|continues with"},
+		"a volume of that name was created": {func(f *fake, q *Request) {
+			q.Newest, f.Volumes[0].CopyOf, f.fault = true, "", failAt("inspect", errKilled)
+		}, "volume db exists|!block"},
+		"it was deleted": {func(f *fake, q *Request) { q.Newest, f.Volumes = true, nil }, "run2 block 0|!run1"},
+		"a host was attached meanwhile": {func(f *fake, q *Request) {
+			*q = requestFor(Volumes, backupOf("db", "e7.1", 1, attachedTo("a")))
+			q.Hosts, f.Volumes[0].Access, f.Volumes[0].Attached = true, api.AccessHosts, []string{"b"}
+		}, "attach id:1 a"},
 		"another one is named": {func(*fake, *Request) {}, "volume db exists|!block"},
+		"the series is not listed": {func(_ *fake, q *Request) { q.Newest, q.Series = true, nil },
+			"volume db exists|!block"},
+		"its progress is unknown": {func(f *fake, q *Request) {
+			q.Newest, f.fault = true, failAt("inspect", errKilled)
+		},
+			"killed|!block|!continues"},
+		"another backup lacks the volume": {func(_ *fake, q *Request) {
+			q.Newest, q.Series[0].Backups = true, []backup.Backup{backupOf("web", "e7.2", 1, settings{}), second, first}
+		}, "run1 block 2|!run2"},
+		"it is the newest": {func(_ *fake, q *Request) { *q = requestFor(Volumes, first); q.Newest = true },
+			"run1 block 2|!continues"},
+		"it must not be finished yet": {func(_ *fake, q *Request) {
+			*q = requestFor(Volumes, first)
+			q.Exclusive = true
+		},
+			"open id:1"},
+		"its blocks are allocated": {func(f *fake, q *Request) {
+			*q = requestFor(Volumes, first)
+			f.Volumes[0].AllocatedBytes, f.fault = dataBytes, failAt("capacity", errKilled)
+		}, "open id:1"},
 		"begun by an older release": {func(f *fake, _ *Request) {
 			f.Volumes[0].CopyOf = legacyMark(&first.Volumes[0]).String()
 			f.receiving[1].AtBytes = 0
