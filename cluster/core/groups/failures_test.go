@@ -193,6 +193,9 @@ func TestARequestThatRaftNeverAppliesIsAbandoned(t *testing.T) {
 	r := newRig(t)
 	r.take(7, "daily")
 	r.runWithoutRaft(callLifeNs + second)
+	if commands := r.runWithoutRaft(second); len(commands) > 0 {
+		t.Errorf("it still proposes %+v", commands)
+	}
 	r.run(second)
 	r.expectSets(0, 0)
 }
@@ -374,5 +377,138 @@ func TestOnlyRowsOfRecoveryPointsExpire(t *testing.T) {
 	r.nextHour()
 	if r.expectSets(1, 0); r.State.Groups.Sets[0].Name != "manual" {
 		t.Error("an operator's set has expired")
+	}
+}
+
+func (r *rig) switchOff() {
+	for _, vol := range []raid.VolumeID{1, 2} {
+		r.Must(1, &membership.Handoff{Vol: vol, Epoch: r.State.Volume(vol).Data.Epoch, Rest: true})
+	}
+}
+
+func TestASiteThatIsSwitchedOffFailsRequestsWithThatReason(t *testing.T) {
+	for name, start := range map[string]func(r *rig, set membership.SetID){
+		"a new snapshot": func(r *rig, _ membership.SetID) { r.switchOff(); r.take(8, "b"); r.run(100 * ms) },
+		"one that waits": func(r *rig, _ membership.SetID) {
+			r.take(8, "b")
+			r.run(100 * ms)
+			r.switchOff()
+			r.run(patienceNs)
+		},
+		"a rollback": func(r *rig, set membership.SetID) {
+			r.switchOff()
+			r.c.Start(r.now(), 8, Request{Op: Rollback, Set: set}, false)
+			r.run(100 * ms)
+		},
+	} {
+		r := newRig(t)
+		r.take(7, "a")
+		set := r.result().Set.ID
+		r.ignores = func(Order) bool { return true }
+		start(r, set)
+		if len(r.results) != 1 || !errors.Is(r.results[0].Err, errSiteOff) {
+			t.Errorf("%s: %+v", name, r.results)
+		}
+	}
+}
+
+func TestOrdersAreRepeatedOnlyToOwnersAndNotInEveryStep(t *testing.T) {
+	r := newRig(t)
+	r.State.Volume(1).Data.Owner = 0
+	r.ignores = func(Order) bool { return true }
+	r.take(7, "daily")
+	r.run(second)
+	for _, o := range r.orders {
+		if o.Vol != 2 {
+			t.Fatalf("an order for a volume without an owner: %+v", o)
+		}
+	}
+	if n := int64(len(r.orders)); n > second/orderAgainNs {
+		t.Errorf("%d orders in a second", n)
+	}
+}
+
+// The commit is void, so the attempt would otherwise propose it until the request is abandoned.
+func TestAFailoverAfterTheSealRestartsTheSnapshot(t *testing.T) {
+	r := newRig(t)
+	r.silence(Release)
+	r.take(7, "daily")
+	r.run(100 * ms)
+	r.answerAll()
+	r.runWithoutRaft(100 * ms)
+	r.takeOver(1)
+	if result := r.result(); result.Err != nil || r.attempts(Prepare) != 2 {
+		t.Errorf("%+v, after %d attempts", result, r.attempts(Prepare))
+	}
+}
+
+// The operator has stopped waiting, and a later cut would contain unexpected writes.
+func TestNoAttemptBeginsAfterTheRequestsPatience(t *testing.T) {
+	r := newRig(t)
+	r.silence(Release)
+	r.take(7, "daily")
+	r.run(patienceNs + second)
+	r.takeOver(1)
+	r.answerAll()
+	expectError(t, r.result().Err, "attempts: 1")
+}
+
+func TestALastAnswerCountsAlthoughItIsLate(t *testing.T) {
+	r := newRig(t)
+	r.silence(Cut)
+	r.take(7, "daily")
+	r.run(100 * ms)
+	r.nowNs += answerNs
+	r.c.Report(r.now(), r.orders[len(r.orders)-1].Answer(nil))
+	if result := r.result(); result.Err != nil || r.attempts(Prepare) != 1 {
+		t.Errorf("%+v, after %d attempts", result, r.attempts(Prepare))
+	}
+}
+
+// An owner that has lost the row answers no further order.
+func TestAnAbortedAttemptIsNotAwaited(t *testing.T) {
+	for _, step := range []Step{Prepare, Cut, Release} {
+		r := newRig(t)
+		r.silence(step)
+		r.take(7, "daily")
+		r.run(100 * ms)
+		first := r.State.Groups.Taking[0].ID
+		r.Must(1, &membership.SetAbort{Set: first})
+		r.ignores = func(o Order) bool { return o.Set == first }
+		r.run(attemptGapNs + 200*ms)
+		r.expectSets(1, 0)
+	}
+}
+
+func TestAnOwnerThatHasFailedIsNotAwaited(t *testing.T) {
+	r := newRig(t)
+	r.silence(Release)
+	r.take(7, "daily")
+	r.run(100 * ms)
+	epoch := r.State.Volume(2).Data.Epoch
+	r.takeOver(2)
+	r.ignores = func(o Order) bool { return o.Vol == 2 && o.Epoch == epoch }
+	r.run(attemptGapNs + 200*ms)
+	r.expectSets(1, 0)
+}
+
+func TestAnAbandonedSetIsAbortedAFewTimesASecond(t *testing.T) {
+	r := newRig(t)
+	r.silence(Prepare)
+	r.take(7, "daily")
+	r.run(100 * ms)
+	r.c = New("next leader")
+	if n := len(r.runWithoutRaft(second)); n < 2 || n > 5 {
+		t.Errorf("%d proposals in a second", n)
+	}
+}
+
+func TestARequestThatIsRepeatedWhileItRunsFailsOnce(t *testing.T) {
+	r := newRig(t)
+	r.refuses = func(Order) error { return errors.New("no space") }
+	r.take(7, "daily")
+	r.take(7, "daily")
+	if r.run(second); len(r.results) != 1 {
+		t.Errorf("%+v", r.results)
 	}
 }
