@@ -230,14 +230,18 @@ func tellOfGroup(story func(g *groupWorld, prod, dr *site)) (why string) {
 
 func TestGroupStories(t *testing.T) {
 	for rule, story := range joinStories {
-		if why := tellOfJoin(story); why != "" {
-			t.Errorf("%s: %s", rule, why)
-		}
+		t.Run(rule, func(t *testing.T) {
+			if why := tellOfJoin(story); why != "" {
+				t.Error(why)
+			}
+		})
 	}
 	for rule, story := range groupStories {
-		if why := tellOfGroup(story); why != "" {
-			t.Errorf("%s: %s", rule, why)
-		}
+		t.Run(rule, func(t *testing.T) {
+			if why := tellOfGroup(story); why != "" {
+				t.Error(why)
+			}
+		})
 	}
 }
 

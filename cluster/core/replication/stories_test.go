@@ -389,9 +389,11 @@ func tell(story func(w *world, prod, dr *side)) (why string) {
 
 func TestStories(t *testing.T) {
 	for rule, story := range stories {
-		if why := tell(story); why != "" {
-			t.Errorf("%s: %s", rule, why)
-		}
+		t.Run(rule, func(t *testing.T) {
+			if why := tell(story); why != "" {
+				t.Error(why)
+			}
+		})
 	}
 }
 
