@@ -2,6 +2,7 @@ package mapped
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 
@@ -12,6 +13,7 @@ import (
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
+	"clade/raid/rule"
 )
 
 // newMember returns the only member of group 1. Its first block holds 1.
@@ -238,11 +240,7 @@ func TestAMemberRefusesARollbackThatItCouldNotFinish(t *testing.T) {
 		"replica":          {makeReplica, true, "is a replica"},
 		"being handed off": {func(v *served) { v.handingOff = true }, true, "no answer"},
 		"set deleted":      {func(v *served) { v.State.Groups.Sets = nil }, true, "no answer"},
-		"receiving": {func(v *served) {
-			stream := incoming
-			stream.Base = v.stored()[0].ID
-			v.step(wire.TransferRequest{Step: wire.StepBegin, Stream: stream})
-		}, true, "receiving a snapshot"},
+		"receiving":        {(*served).startReceive, true, "receiving a snapshot"},
 		"snapshot lost": {func(v *served) {
 			v.Map.Blocks.Snapshots.Sets.Keeps = nil
 			v.run(second)
@@ -324,4 +322,154 @@ func TestAMemberThatCannotBeRolledBackKeepsItsGroupClosed(t *testing.T) {
 	v.run(3 * second)
 	expect(t, "hosts are admitted", v.Admitting(true, false), false)
 	expect(t, "notices", len(v.events), 1)
+}
+
+func TestWhichSetsAskForAMetadataBackup(t *testing.T) {
+	for kind, want := range map[membership.SetKind]int{membership.SetManual: 1, membership.SetScheduled: 0} {
+		v := newMember(t)
+		set := v.takeSet("a", kind)
+		expect(t, string(kind)+", before its commit", v.copies, 0)
+		v.run(second)
+		expect(t, string(kind), v.copies, want)
+		v.commit(&membership.GroupSchedule{Group: 1})
+		v.raftDown = true
+		v.run(turnNs)
+		expect(t, "another change", v.copies, want)
+		v.decideRollback(set)
+		v.run(turnNs)
+		expect(t, "a rollback", v.copies, want+1)
+	}
+}
+
+func TestARewindDropsTheSetsWhoseMembersItHasDiscarded(t *testing.T) {
+	for name, rewind := range map[string]func(*raid.Volume){
+		"it is done":    func(d *raid.Volume) { d.Rewinds = 1 },
+		"it is allowed": func(d *raid.Volume) { d.RewindTo = raid.DiskSet{1} },
+	} {
+		v := newMember(t)
+		v.takeSet("kept", membership.SetManual)
+		lost := v.beginSet("lost", membership.SetManual)
+		v.commit(&membership.SetCommit{Set: lost,
+			Members: []membership.SealedMember{{Epoch: v.Epoch, SizeBytes: volumeBytes}}})
+		rewind(v.Conf.Data)
+		v.Map.Member.start()
+		expect(t, name+": idle before the check", v.Map.Member.idle(), false)
+		v.run(second)
+		expect(t, name+": sets", len(v.State.Groups.Sets), 1)
+		expect(t, name+": the one that stays", v.State.Groups.Sets[0].Name, "kept")
+	}
+}
+
+func TestAMembersRefusalsHaveCodes(t *testing.T) {
+	for name, c := range map[string]struct {
+		state func(*served)
+		kind  membership.SetKind
+		want  refusal.Code
+	}{
+		"the name is in use": {func(v *served) { v.snapshot("b") }, membership.SetManual, refusal.Exists},
+		"a replica":          {makeReplica, membership.SetManual, refusal.InUse},
+		"no space":           {func(v *served) { v.fill(0, 1) }, membership.SetScheduled, refusal.NoRoom},
+	} {
+		v := newMember(t)
+		v.snapshot("a")
+		c.state(v)
+		err := v.obey(groups.Order{Step: groups.Prepare, Set: v.beginSet("b", c.kind)})
+		expect(t, name, refusal.CodeOf(err), c.want)
+	}
+	v := newMember(t)
+	set := v.beginSet("a", membership.SetManual)
+	v.Stops.Violations = []*rule.Violation{{}}
+	v.restart()
+	expectError(t, v.obey(groups.Order{Step: groups.Cut, Set: set}), "read-only")
+}
+
+func TestAFullMemberGrowsAlthoughThatVoidsASet(t *testing.T) {
+	v := newMember(t)
+	expect(t, "without a set", v.Map.Member.DefersGrowth(), false)
+	v.fill(0, 1)
+	v.mustObey(v.beginSet("a", membership.SetManual), groups.Cut)
+	expect(t, "when writes wait", v.Map.Member.DefersGrowth(), false)
+}
+
+func TestAMemberOfADeletedSetIsListedOnlyWhileItIsInUse(t *testing.T) {
+	for name, c := range map[string]struct {
+		use    func(*served)
+		listed int
+	}{"unused": {nothing, 0}, "exported": {exportA, 1}} {
+		v := newMember(t)
+		set := v.takeSet("a", membership.SetManual)
+		c.use(v)
+		v.State.Groups.Sets = slices.DeleteFunc(slices.Clone(v.State.Groups.Sets),
+			func(x *membership.Set) bool { return x.ID == set })
+		have, _ := v.Map.Member.have()
+		expect(t, name, len(have.Snapshots), c.listed)
+	}
+}
+
+func TestAGroupsRollbackWaitsForWhatAMemberHasBegun(t *testing.T) {
+	for name, c := range map[string]struct{ before, after func(*served) }{
+		"a write in flight": {func(v *served) { v.diskStuck = true; v.startWrite(0, 1, 2) },
+			func(v *served) { v.diskStuck = false }},
+		"an unfinished copy": {(*served).startReceive, nothing},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newMember(t)
+			set := v.takeSet("a", membership.SetManual)
+			c.before(v)
+			v.decideRollback(set)
+			v.run(second / 2)
+			c.after(v)
+			v.run(second / 2)
+			v.expectSnapshots("a undo")
+			v.expectBlock(0, 1)
+			expect(t, "notices", len(v.events), 0)
+		})
+	}
+}
+
+func TestAMemberThatHasRolledBackDoesNotDoItAgain(t *testing.T) {
+	v := newMember(t)
+	v.decideRollback(v.takeSet("a", membership.SetManual))
+	v.State.Groups.Group(1).Rollback.Pending = []raid.VolumeID{9}
+	v.run(second)
+	v.expectSnapshots("a")
+}
+
+func TestAMemberRollsBackInOneJob(t *testing.T) {
+	v := newMember(t)
+	v.decideRollback(v.takeSet("a", membership.SetManual))
+	v.diskStuck = true
+	v.run(5 * turnNs)
+	expect(t, "jobs", len(v.Map.asks), 1)
+}
+
+func TestAMemberWithoutItsMapTriesNoRollback(t *testing.T) {
+	v := newMember(t)
+	set := v.takeSet("a", membership.SetManual)
+	v.loseMap()
+	expect(t, "the check", v.obey(groups.Order{Step: groups.Check, Set: set}), errNoAnswer)
+	v.decideRollback(set)
+	v.run(second)
+	expect(t, "notices", len(v.events), 0)
+}
+
+func TestAnExpiredHoldIsReportedWithoutWaitingForTheDisk(t *testing.T) {
+	v := newMember(t)
+	set := v.beginSet("a", membership.SetManual)
+	v.diskStuck = true
+	v.mustObey(set, groups.Cut)
+	expect(t, "an unknown step", v.obey(groups.Order{Step: 99, Set: set}), errNoAnswer)
+	v.run(blockmap.HoldMaxNs)
+	expectError(t, v.obey(groups.Order{Step: groups.Release, Set: set}), "could not be held")
+}
+
+func TestAnOrphanThatReplicationPinsStaysTemporary(t *testing.T) {
+	v := newMember(t)
+	before := v.State.Groups
+	v.takeSet("a", membership.SetManual)
+	v.setLink(blockmap.Link{ID: theLink, Role: blockmap.Primary, Base: v.stored()[0].ID})
+	v.State.Groups = before
+	v.restart()
+	v.run(second)
+	expect(t, "temporary", v.stored()[0].Flags&blockmap.Temporary != 0, true)
 }

@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"strings"
 	"testing"
 
 	"clade/cluster/core/wire"
@@ -315,8 +316,9 @@ func TestAMemberDeletesOnlyItsPartOfAnEvictedPoint(t *testing.T) {
 }
 
 // newSpilled returns a volume that needs only its first part, but has block 999 in its second.
-func newSpilled(t *testing.T) *served {
-	v := newVolume(t)
+func newSpilled(t *testing.T) *served { return newVolume(t).spill() }
+
+func (v *served) spill() *served {
 	v.fill(0, 1)
 	v.growPool(2)
 	v.write(999, 1, 5)
@@ -352,4 +354,327 @@ func TestAShrinkIsCancelledWhenHostsNeedTheSpace(t *testing.T) {
 	v.run(second)
 	expect(t, "stage after the writes", v.Conf.ShrinkStage(), membership.ShrinkNone)
 	v.expectBlock(999, 5)
+}
+
+func TestSnapshotsThatShareTheirBlocksWithAPointGoFirst(t *testing.T) {
+	v := newVolume(t)
+	v.write(0, 100, 1)
+	v.take("a", blockmap.Scheduled)
+	v.take("point", blockmap.Received)
+	v.write(0, 100, 2)
+	v.fill(100, 3)
+	v.relieve()
+	v.relieve()
+	v.expectSnapshots("")
+	expect(t, "the first deletion", strings.Contains(v.events[0], `scheduled snapshot "a"`), true)
+}
+
+func TestASnapshotGoesIfAWaitingOverwriteThenNeedsNoSpace(t *testing.T) {
+	for name, c := range map[string]struct {
+		block int
+		left  string
+	}{"an overwrite": {0, ""}, "a new block": {1000, "a"}} {
+		v := newVolume(t)
+		v.fill(0, 1)
+		v.take("a", blockmap.Scheduled)
+		expect(t, name, v.await(v.startWrite(c.block, 1, 2)).Kind, raid.DoneDropped)
+		v.relieve()
+		v.expectSnapshots(c.left)
+		expect(t, name+": it unblocks", v.Map.LastEviction().Benefit.Unblocks, c.left == "")
+	}
+}
+
+func TestNoSnapshotIsDeletedForSpaceWhileThatCannotBeJudged(t *testing.T) {
+	for name, hinder := range map[string]func(*served){
+		"the time is unknown": func(v *served) { v.rig.node.Known.Clock.NowMs = 0 },
+		"the lease is lost":   func(v *served) { v.leaseLost = true; v.run(second) },
+		"another job runs":    func(v *served) { v.Map.upkeep.busy = true },
+		"a deletion is pending": func(v *served) {
+			v.Map.Blocks.Snapshots.Delete(99, v.stored()[1].Gen)
+			v.diskStuck = true
+			v.run(turnNs)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newGiver(t, func(v *served) {
+				v.hold("a", blockmap.Scheduled, 300)
+				v.take("b", 0)
+				v.take("c", blockmap.Scheduled)
+			})
+			need := Need{Helps: func(int) bool { return true }}
+			v.Relieve(v.log) // these only start to count
+			v.GiveWay(wire.ReclaimSnapshot, need, v.log)
+			v.run(10 * turnNs)
+			hinder(v)
+			v.Relieve(v.log)
+			v.GiveWay(wire.ReclaimSnapshot, need, v.log)
+			expect(t, "deletions", len(v.events), 0)
+		})
+	}
+}
+
+func TestACountOfWhatADeletionFreesExpires(t *testing.T) {
+	v := newVolume(t)
+	a := []blockmap.Snapshot{v.hold("a", blockmap.Scheduled, 100)}
+	known := func() bool {
+		_, known := v.Map.freedBy(a, allBlocks)
+		v.run(10 * turnNs)
+		return known
+	}
+	expect(t, "at first", known(), false)
+	expect(t, "after the count", known(), true)
+	v.skip(gainLifeNs)
+	expect(t, "after a pause", known(), false)
+	v.must(request{Op: wire.SnapshotRollback, Name: "a"})
+	expect(t, "after a rollback", known(), false)
+}
+
+func TestTheNewestSetGivesWayOnlyForAMemberThatIsStuck(t *testing.T) {
+	for name, c := range map[string]struct {
+		sibling wire.PoolReport
+		want    wire.HoldKind
+	}{
+		"stuck":              {wire.PoolReport{Short: true, Full: true}, wire.HoldScheduled},
+		"it can help itself": {wire.PoolReport{Short: true, Full: true, Relieves: true}, wire.HoldNewest},
+		"not full yet":       {wire.PoolReport{Short: true}, wire.HoldNewest},
+		"no host writes":     {wire.PoolReport{Full: true}, wire.HoldNewest},
+	} {
+		v := newMember(t)
+		v.takeSet("a", membership.SetScheduled)
+		v.run(turnNs)
+		v.Map.FollowSiblings(Siblings{&c.sibling}, v.log)
+		v.run(turnNs)
+		expect(t, name, v.Space.Holds[0].Kind, c.want)
+	}
+}
+
+func TestASetWithAPinnedMemberNeverGivesWay(t *testing.T) {
+	v := newMember(t)
+	other := v.create(true)
+	set := v.takeSet("a", membership.SetScheduled)
+	row := v.State.Groups.Set(set)
+	row.Members = append(row.Members, membership.SetMember{Vol: other.ID})
+	other.Conf.Exports = []membership.Export{{Snapshot: set.SnapshotID(other.ID)}}
+	other.Stop()
+	v.run(second)
+	expect(t, "holding", v.Space.Holds[0].Kind, wire.HoldProtected)
+}
+
+func TestAnEvictionWhoseProposalIsLostIsRepeated(t *testing.T) {
+	v := newMember(t)
+	v.write(0, 100, 1)
+	v.takeSet("a", membership.SetScheduled)
+	v.write(0, 100, 2)
+	v.fill(100, 3)
+	v.raftDown = true
+	step := func() { v.Map.FollowSiblings(nil, v.log); v.Relieve(v.log) }
+	v.repeat(step)
+	expect(t, "proposals in the first second", len(proposals[*membership.SetDelete](v.rig)), 1)
+	v.raftDown = false
+	v.repeat(step)
+	v.expectSnapshots("")
+}
+
+func TestAFlattenGivesWayToAnotherVolume(t *testing.T) {
+	for _, helps := range []bool{false, true} {
+		_, clone := newHalfFlattened(t)
+		clone.handingOff = true // the flatten does not continue meanwhile
+		clone.growPool(1)
+		clone.Map.Flatten.Follow(FlattenConditions{AncestorsHealthy: true, Paused: true}, clone.log)
+		clone.handingOff = false
+		clone.run(second)
+		step := wire.HoldFlatten.Step()
+		clone.Map.reclaim.declinedNs[wire.ReclaimUnused] = clone.nowNs
+		clone.repeat(func() { clone.GiveWay(step, Need{Helps: func(int) bool { return helps }}, clone.log) })
+		expect(t, "cancelled", clone.Conf.Origin.OutOfSpace, helps)
+		clone.expectBlock(0, 1)
+	}
+}
+
+func TestASmallDeletionIsMadeOnlyIfWritesResume(t *testing.T) {
+	for name, c := range map[string]struct {
+		free    int // blocks that a trim frees in the full pool
+		refused bool
+		left    string
+	}{
+		"no write waits yet":    {40, false, "a"},
+		"it lets writes resume": {40, true, ""},
+		"they would still wait": {0, true, "a"},
+	} {
+		v := newVolume(t)
+		v.hold("a", blockmap.Scheduled, 30)
+		v.write(30, 660-c.free-30, 3)
+		if c.refused {
+			v.fill(660-c.free, 3)
+			v.write(30, c.free, 0)
+		}
+		v.repeat(func() { v.Relieve(v.log) })
+		expect(t, name, len(v.stored()) == 0, c.left == "")
+	}
+}
+
+func TestAPointThatGainsTooLittleIsNotOffered(t *testing.T) {
+	v := newVolume(t)
+	v.holdPoint(1)
+	v.fill(100, 3)
+	v.Map.ReleasePoints(v.log)
+	v.run(lookNs)
+	expect(t, "while it is counted", v.Space.Replication.Expendable, true)
+	v.relieve()
+	expect(t, "after the count", v.Space.Replication.Expendable, false)
+	v.Map.Cramped(false)
+	v.run(lookNs)
+	expect(t, "when the volume can grow again", v.Space.Replication.Expendable, true)
+}
+
+func TestNoPointIsReleasedWhileTheVolumeIsBusy(t *testing.T) {
+	v := newVolume(t)
+	v.holdPoint(100)
+	v.fill(100, 3)
+	v.Map.upkeep.busy = true
+	v.repeat(func() { v.Map.ReleasePoints(v.log) })
+	v.expectSnapshots("point")
+	expect(t, "expendable", v.Space.Replication.Expendable, true)
+	expect(t, "it relieves itself", v.Space.Relieves, true)
+}
+
+// Otherwise a volume could lose all its scheduled snapshots before the other one has got any space.
+func TestWhatADeletionFreesIsOfferedBeforeTheNextSnapshot(t *testing.T) {
+	v := newGiver(t, func(v *served) {
+		v.hold("a", blockmap.Scheduled, 300)
+		v.take("b", blockmap.Scheduled)
+		v.take("c", blockmap.Scheduled)
+	})
+	need := Need{Helps: func(int) bool { return true }}
+	v.throttle()
+	for len(v.events) == 0 {
+		v.GiveWay(wire.ReclaimSnapshot, need, v.log)
+		v.Map.reclaim.awaitedUntilNs = 0
+		v.runBusy(turnNs)
+	}
+	v.runBusy(lookNs)
+	expect(t, "the offer during the deletion", v.Space.Offer.Step, wire.ReclaimUnused)
+	expect(t, "it relieves itself", v.Space.Relieves, true)
+	expect(t, "it measures meanwhile", v.Map.Measure(), false)
+	v.skip(10 * second)
+	v.repeat(func() { v.GiveWay(wire.ReclaimUnused, Need{Helps: func(int) bool { return false }}, v.log) })
+	expect(t, "the offer if that was not enough", v.Space.Offer.Step, wire.ReclaimSnapshot)
+
+	v.repeat(func() { v.GiveWay(wire.ReclaimSnapshot, need, v.log) })
+	v.expectSnapshots("b c") // the unused part alone would help now
+	v.repeat(func() { v.GiveWay(wire.ReclaimUnused, need, v.log) })
+	expect(t, "shrinks", v.Conf.ShrinkStage() != membership.ShrinkNone, true)
+}
+
+func TestAVolumeThatReturnsSpaceDeletesNothingMeanwhile(t *testing.T) {
+	v := newGiver(t, func(v *served) { v.holdPoint(300) })
+	v.Conf.Pool.Shrink = &membership.Shrink{Parts: 1, Stage: membership.ShrinkKnown}
+	v.repeat(func() { v.GiveWay(wire.ReclaimPoints, Need{Helps: func(int) bool { return true }}, v.log) })
+	v.expectSnapshots("point")
+}
+
+func TestAManualSnapshotAndADiscardedCopyAreNotOffered(t *testing.T) {
+	v := newGiver(t, func(v *served) { v.hold("a", 0, 300) })
+	expect(t, "a manual snapshot", v.Space.Offer, wire.Offer{})
+	v = newVolume(t)
+	v.step(v.beginReceive())
+	v.must(request{Op: wire.SnapshotAbort})
+	v.run(second)
+	expect(t, "holdings after a discard", len(v.Space.Holds), 0)
+}
+
+func TestWhyPointsAreKept(t *testing.T) {
+	v := newVolume(t)
+	v.take("old", blockmap.Received)
+	v.snapshot("manual")
+	current := v.take("current", blockmap.Received)
+	v.setLink(blockmap.Link{ID: theLink, Role: blockmap.Replica, Current: current.ID,
+		Keep: blockmap.Schedule{Hourly: 9}})
+	v.run(lookNs)
+	for _, h := range v.Space.Holds {
+		want := map[wire.HoldKind]string{wire.HoldReceived: "old", wire.HoldManual: "manual"}[h.Kind]
+		expect(t, "the oldest of its kind", h.Oldest, want)
+	}
+}
+
+func TestWhenSnapshotsAreMeasuredAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		then     func(*served)
+		measures bool
+	}{
+		"unchanged":           {func(v *served) { v.skip(measureEveryNs / 2) }, false},
+		"a minute later":      {func(v *served) { v.skip(measureEveryNs) }, true},
+		"just after a change": {func(v *served) { v.snapshot("c"); v.run(lookNs) }, false},
+		"a while after one":   {func(v *served) { v.snapshot("c"); v.skip(measureEveryNs / 2) }, true},
+		"with fewer of them":  {func(v *served) { v.startDeletion(2); v.skip(measureEveryNs / 2) }, true},
+		"without a lease":     {func(v *served) { v.leaseLost = true; v.skip(measureEveryNs) }, false},
+	} {
+		v := newVolumeWithA(t)
+		v.snapshot("b")
+		v.growPool(2) // unused space needs no count
+		v.Map.Measure()
+		jobs := v.Map.last
+		expect(t, "a second count meanwhile", v.Map.Measure() && v.Map.last == jobs, true)
+		v.run(turnNs)
+		expect(t, "after the count", v.Map.Measure(), false)
+		c.then(v)
+		expect(t, name, v.Map.Measure(), c.measures)
+	}
+}
+
+func TestACountRunsOnceAndStopsAtEnough(t *testing.T) {
+	v := newVolume(t)
+	list := []blockmap.Snapshot{v.hold("a", 0, 100), v.hold("b", 0, 100)}
+	jobs := v.Map.last
+	for range 3 {
+		v.Map.freedBy(list, fullBlocks)
+	}
+	v.run(second)
+	blocks, _ := v.Map.freedBy(list, fullBlocks)
+	expect(t, "steps", v.Map.last-jobs, 1)
+	expect(t, "counted blocks", blocks, 104)
+	_, known := v.Map.freedBy(list, allBlocks)
+	expect(t, "the whole count is known", known, false)
+}
+
+func TestACountContinuesAfterASnapshotWithALostMap(t *testing.T) {
+	v := newVolume(t)
+	list := []blockmap.Snapshot{v.hold("a", 0, 10), v.hold("b", 0, 20)}
+	v.restart()
+	v.Map.freedBy(list[1:], allBlocks) // its map is cached afterwards
+	v.run(turnNs)
+	v.unreadable = []byte{}
+	v.Map.freedBy(list, allBlocks)
+	v.run(turnNs)
+	blocks, _ := v.Map.freedBy(list, allBlocks)
+	expect(t, "counted blocks", blocks, 24)
+}
+
+func TestAMemberConfirmsAnEvictionOnlyWhenItsSpaceIsFree(t *testing.T) {
+	for name, c := range map[string]struct {
+		state    func(*served, membership.SetID)
+		confirms bool
+	}{
+		"the set still exists": {func(*served, membership.SetID) {}, false},
+		"its blocks are being freed": {func(v *served, set membership.SetID) {
+			v.throttle()
+			v.commit(&membership.SetDelete{Set: set})
+		}, false},
+		"they are free": {func(v *served, set membership.SetID) { v.commit(&membership.SetDelete{Set: set}) }, true},
+		"another job runs": {func(v *served, set membership.SetID) {
+			v.commit(&membership.SetDelete{Set: set})
+			v.Map.upkeep.busy = true
+		}, false},
+	} {
+		v := newMember(t)
+		set := v.takeSet("a", membership.SetScheduled)
+		c.state(v, set)
+		v.runBusy(5 * turnNs)
+		v.Map.FollowSiblings(Siblings{{SetEvictions: wire.SetEvictions{Evicting: &set}}}, v.log)
+		v.runBusy(turnNs)
+		expect(t, name, len(v.Space.Evicted) == 1, c.confirms)
+		v.Map.FollowSiblings(Siblings{{}}, v.log)
+		v.runBusy(turnNs)
+		expect(t, name+": after the eviction", len(v.Space.Evicted), 0)
+	}
 }

@@ -44,6 +44,7 @@ type rig struct {
 	answers  map[uint64]wire.AdminReply
 	reports  []Reported
 	fetches  []FetchOut
+	copies   int      // turns that have asked for metadata backups
 	events   []string // notices, and what reclaiming has logged
 }
 
@@ -124,6 +125,9 @@ func (r *rig) turn() {
 	r.proposed = append(r.proposed, commands...)
 	r.reports = append(r.reports, w.Reports...)
 	r.fetches = append(r.fetches, w.Fetches...)
+	if w.Copies {
+		r.copies++
+	}
 	w.Done()
 	if !r.raftDown {
 		for _, c := range commands {
@@ -163,13 +167,17 @@ type served struct {
 	waiting []raid.DiskRequest
 	done    map[uint64]raid.Completion
 
+	unreadable    []byte // the disk cannot read the blocks that begin with these bytes; nil: none
+	announcements int
+	queueBytes    int // for the next owner; 0: the default
+
 	hosts                          []string // that have it open over AoE
 	opening, handingOff, diskStuck bool
 }
 
 func (v *served) Wake()              {}
 func (v *served) NoteUse()           {}
-func (v *served) Announce()          {}
+func (v *served) Announce()          { v.announcements++ }
 func (v *served) Opened() bool       { return !v.opening }
 func (v *served) HandingOff() bool   { return v.handingOff }
 func (v *served) AoEHosts() []string { return slices.Clone(v.hosts) }
@@ -213,7 +221,8 @@ func (v *served) restart() {
 	if v.Conf.Data.Epoch == epoch { // otherwise the release has handed it over, to resize the pool
 		v.commit(&membership.Takeover{Vol: v.ID, Epoch: epoch, Next: epoch + 1, Node: 1, Term: v.lease.Term()})
 	}
-	v.Start(owner.New(owner.Config{Node: 1, Scheduler: v.rig.node.Scheduler}, v.Conf.Data, v.nowNs))
+	v.Start(owner.New(owner.Config{Node: 1, Scheduler: v.rig.node.Scheduler, QueueBytesMax: v.queueBytes},
+		v.Conf.Data, v.nowNs))
 	v.Owner.Connected(v.nowNs, 1, true)
 	v.run(10 * turnNs)
 	if !v.Serving() {
@@ -251,11 +260,32 @@ func (v *served) turn() {
 		busy = len(fx.Done)+len(fx.Requests) > 0
 		for !v.diskStuck && len(v.waiting) > 0 {
 			if reply := v.disk.Handle(v.waiting[0]); reply != nil {
+				v.dropUnreadable(reply.Blocks)
 				v.Owner.Reply(v.nowNs, reply)
 			}
 			v.waiting, busy = v.waiting[1:], true
 		}
 	}
+}
+
+func (v *served) dropUnreadable(blocks [][]byte) {
+	for i, b := range blocks {
+		if v.unreadable != nil && bytes.HasPrefix(b, v.unreadable) {
+			blocks[i] = nil
+		}
+	}
+}
+
+// lose makes the blocks unreadable that were filled with a value. The restart empties the caches.
+func (v *served) lose(value byte) {
+	v.unreadable = bytes.Repeat([]byte{value}, raid.BlockBytes)
+	v.restart()
+}
+
+// loseMap makes the head of the block map unreadable.
+func (v *served) loseMap() {
+	v.unreadable = []byte("CLADEMAP")
+	v.restart()
 }
 
 // startWrite fills blocks with a value, and returns the write's token.

@@ -208,3 +208,141 @@ func TestATransferWaitsForAHandoff(t *testing.T) {
 	_, err := v.tryStep(write)
 	expect(t, "error", err, errNoAnswer)
 }
+
+func TestWhenAReceiveMayBeginAgain(t *testing.T) {
+	attach := func(v *served) { v.Conf.Access.Hosts = membership.Hosts{{Name: "k8s", NVMeIndex: 1}} }
+	for name, c := range map[string]struct {
+		use     func(*served)
+		edit    func(*wire.TransferRequest)
+		refusal string
+	}{
+		"a host has opened it":          {openByHost, func(*wire.TransferRequest) {}, "db1"},
+		"the sender has just closed it": {openByHost, func(q *wire.TransferRequest) { q.NeedBytes = 1 }, ""},
+		"another sender has": {openByHost, func(q *wire.TransferRequest) { q.NeedBytes, q.Stream.ID[0] = 1, 6 },
+			"db1"},
+		"attached over NVMe": {attach, func(*wire.TransferRequest) {}, ""},
+		"too much data, but a deletion runs": {func(v *served) {
+			v.must(request{Op: wire.SnapshotAbort})
+			v.throttle()
+			v.beginReceive()
+			v.must(request{Op: wire.SnapshotAbort})
+		}, func(q *wire.TransferRequest) { q.NeedBytes = volumeBytes }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVolume(t)
+			v.step(v.beginReceive())
+			c.use(v)
+			q := wire.TransferRequest{Step: wire.StepBegin, Stream: incoming}
+			c.edit(&q)
+			_, err := v.tryStep(q)
+			expectError(t, err, c.refusal)
+		})
+	}
+}
+
+func TestAStreamThatHasArrivedNeedsNoSpaceOrGrowth(t *testing.T) {
+	v := newVolumeWithA(t)
+	v.snapshot("unchanged")
+	q := wire.TransferRequest{Step: wire.StepBegin, Stream: streamOf(v.stored()[0]), NeedBytes: 2 * volumeBytes}
+	q.Stream.Size *= 2
+	if reply := v.step(q); !reply.Has || reply.Small || reply.Same {
+		t.Errorf("%+v", reply)
+	}
+	q.Clone = true // its contents have changed since
+	_, err := v.tryStep(q)
+	expectError(t, err, "has data")
+}
+
+func TestACopyAsAVolumeIsNotTakenForAnother(t *testing.T) {
+	v := newVolume(t)
+	q := wire.TransferRequest{Step: wire.StepBegin, Stream: incoming, Clone: true}
+	reply := v.step(q)
+	expect(t, "it has arrived before it has begun", reply.Has, false)
+	q.Step, q.Gen = 99, reply.Gen
+	_, err := v.tryStep(q)
+	expectError(t, err, "invalid transfer")
+	q.Step = wire.StepEnd
+	v.step(q)
+	q.Step, q.Clone = wire.StepBegin, false
+	expect(t, "it has arrived as a snapshot", v.step(q).Has, false)
+}
+
+func TestWhichStepsNeedAValidHeader(t *testing.T) {
+	v := newVolume(t)
+	write := v.beginReceive()
+	write.Stream.Name = ""
+	v.step(write)
+	for name, q := range map[string]wire.TransferRequest{
+		"an end without a name": {Step: wire.StepEnd, Stream: write.Stream, Gen: write.Gen},
+		"a read without an id":  {Step: wire.StepRead, Spans: firstBlock},
+	} {
+		_, err := v.tryStep(q)
+		t.Run(name, func(t *testing.T) { expectError(t, err, "invalid transfer") })
+	}
+}
+
+func TestAnIncrementMayBuildOnTheSnapshotOfABackup(t *testing.T) {
+	v := newVolume(t)
+	v.takeBackup()
+	v.startReceive()
+}
+
+func TestOnlyAThinVolumeOfItsOwnNamesItsDataExactly(t *testing.T) {
+	clone := newVolumeWithA(t).clone("a")
+	clone.snapshot("b")
+	reply := clone.step(wire.TransferRequest{Step: wire.StepChanges, Stream: streamOf(clone.stored()[0])})
+	expect(t, "a clone", reply.Exact, false)
+	thick := newRig(t).create(false)
+	thick.growPool(1)
+	thick.snapshot("a")
+	reply = thick.step(wire.TransferRequest{Step: wire.StepChanges, Stream: streamOf(thick.stored()[0])})
+	expect(t, "a thick volume", reply.Exact, false)
+}
+
+func TestAPieceHasAllItsSpans(t *testing.T) {
+	v := newVolume(t)
+	v.write(0, 1, 1)
+	v.write(2, 1, 2)
+	v.snapshot("a")
+	read := wire.TransferRequest{Step: wire.StepRead, Stream: streamOf(v.stored()[0]),
+		Spans: []wire.Span{firstBlock[0], {Offset: raid.BlockBytes, Bytes: 2 * raid.BlockBytes}}}
+	data := v.step(read).Data
+	expect(t, "its blocks", [3]byte{data[0], data[raid.BlockBytes], data[2*raid.BlockBytes]}, [3]byte{1, 0, 2})
+
+	v.backupsLag = true
+	_, _ = v.ask(request{Op: wire.SnapshotRollback, Name: "a"})
+	_, err := v.tryStep(read)
+	expect(t, "during a rollback", err, errNoAnswer)
+}
+
+func TestAReceiveWaitsAMomentForSpace(t *testing.T) {
+	v := newVolume(t)
+	write := v.beginReceive()
+	write.Spans, write.Data = []wire.Span{{Bytes: transferIOBytes}}, bytes.Repeat([]byte{7}, transferIOBytes)
+	v.Map.Cramped(true)
+	for !v.step(write).Again {
+		write.Spans[0].Offset += transferIOBytes
+	}
+	v.run(spaceWaitNs / 2)
+	expect(t, "repeated at first", v.step(write).Again, true)
+	v.skip(spaceWaitNs)
+	write.Spans[0].Offset = 0
+	expect(t, "an overwrite later", v.step(write).Again, false)
+}
+
+func TestAFailedWriteOfAReceiveSaysWhoseItWas(t *testing.T) {
+	v := newVolume(t)
+	write := v.beginReceive()
+	v.step(write)
+	other := write
+	other.Stream.ID[0]++
+	_, err := v.tryStep(other)
+	expectError(t, err, "was aborted")
+	v.restart()
+	v.unreadable = []byte{}
+	_, err = v.tryStep(write)
+	expectError(t, err, "are lost")
+	v.restart()
+	_, err = v.tryStep(write)
+	expectError(t, err, "are lost")
+}

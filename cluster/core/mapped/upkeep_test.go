@@ -1,6 +1,8 @@
 package mapped
 
 import (
+	"bytes"
+	"strings"
 	"testing"
 
 	"clade/cluster/core/wire"
@@ -167,4 +169,153 @@ func TestAnIdleVolumeWakesForItsSchedule(t *testing.T) {
 	expect(t, "sleeps before it has reported a write", sleeps(v.nowNs), false)
 	v.skip(hourNs - v.nowNs - interval/2)
 	expect(t, "sleeps just before the hour", sleeps(0), false)
+}
+
+// startReceive begins to receive an increment over the oldest snapshot.
+func (v *served) startReceive() {
+	stream := incoming
+	stream.Base = v.stored()[0].ID
+	v.step(wire.TransferRequest{Step: wire.StepBegin, Stream: stream})
+}
+
+func TestAScheduledSnapshotThatFailsIsRetriedAfterAPause(t *testing.T) {
+	for name, c := range map[string]struct {
+		clockMs int64 // by which the clock is set after the failure
+		taken   bool
+	}{"soon": {0, false}, "later": {5000, true}, "the clock is set back": {-600_000, true}} {
+		v := newVolume(t)
+		keepHourly(v, 5)
+		v.run(second)
+		v.startReceive()
+		v.skip(hourNs * 3 / 2)
+		expect(t, "an error during the receive", v.Space.ScheduleError, "")
+		v.must(request{Op: wire.SnapshotAbort})
+		v.rig.node.Known.Clock.NowMs += c.clockMs
+		v.run(second)
+		expect(t, name, v.scheduledHours() == "01", c.taken)
+	}
+}
+
+func TestAScheduleThatIsHeldUpIsReportedAfterAnHour(t *testing.T) {
+	v := newVolume(t)
+	keepHourly(v, 5)
+	v.run(second)
+	v.Map.upkeep.busy = true
+	v.skip(hourNs)
+	expect(t, "when it is due", v.Space.ScheduleError, "")
+	v.skip(overdueNs)
+	expect(t, "an hour later", strings.Contains(v.Space.ScheduleError, "over an hour"), true)
+	v.Map.upkeep.scheduleErr = blockmap.ErrBusy
+	v.run(lookNs)
+	expect(t, "after a temporary failure", strings.Contains(v.Space.ScheduleError, "over an hour"), true)
+	v.Map.upkeep.scheduleErr = blockmap.ErrMany
+	v.run(lookNs)
+	expect(t, "after a refusal", v.Space.ScheduleError, blockmap.ErrMany.Error())
+	expect(t, "snapshots", v.scheduledHours(), "0")
+}
+
+// An operator who lowers the retention by mistake has until the next snapshot to correct it.
+func TestAShorterRetentionAppliesWithTheNextSnapshot(t *testing.T) {
+	v := newVolume(t)
+	keepHourly(v, 3)
+	v.run(second)
+	v.skip(hourNs)
+	v.skip(hourNs)
+	keepHourly(v, 1)
+	v.run(second)
+	expect(t, "before it", v.scheduledHours(), "012")
+	v.skip(hourNs)
+	expect(t, "after it", v.scheduledHours(), "3")
+	expect(t, "a day old", v.Space.DayOld, 0)
+	keepHourly(v, 0)
+	v.skip(25 * hourNs)
+	expect(t, "a day old later", v.Space.DayOld, 1)
+}
+
+func TestATimeZoneNeedsItsFeatureLevel(t *testing.T) {
+	v := newVolume(t)
+	zoned := request{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Daily: 1, Timezone: "UTC"}}
+	v.must(zoned)
+	v.State.FeatureLevel = int(membership.CapScheduleZones) - 1
+	_, err := v.ask(zoned)
+	expectError(t, err, "upgrade finish")
+	keepHourly(v, 1)
+}
+
+func TestOnlyRecentWritesLetAVolumeAskOthersForSpace(t *testing.T) {
+	v := newVolume(t)
+	v.fill(0, 1)
+	expect(t, "while hosts write", v.Space.Short, true)
+	v.skip(writingNs)
+	expect(t, "after they have stopped", v.Space.Short, false)
+	v.restart()
+	v.Map.Cramped(true)
+	v.run(lookNs)
+	expect(t, "after a takeover", v.Space.Short, false)
+	v.write(0, 1, 2)
+	v.Map.Cramped(false)
+	v.await(v.startWrite(1000, 1, 2))
+	v.run(lookNs)
+	expect(t, "if the pool can grow", v.Space.Short || v.Space.Full, false)
+}
+
+// A copy is optional work, for which no snapshot is deleted.
+func TestACopyThatFillsThePoolDoesNotMakeItShort(t *testing.T) {
+	v := newVolume(t)
+	q := v.beginReceive()
+	q.Spans, q.Data = []wire.Span{{Bytes: transferIOBytes}}, bytes.Repeat([]byte{7}, transferIOBytes)
+	for !v.step(q).Again {
+		q.Spans[0].Offset += transferIOBytes
+	}
+	v.await(v.startWrite(0, 1, 1)) // it is refused
+	v.Map.Cramped(true)
+	v.run(lookNs)
+	expect(t, "during the copy", v.Map.Short(), false)
+	q.Step, q.Clone = wire.StepEnd, true
+	v.step(q)
+	v.run(lookNs)
+	expect(t, "after it", v.Map.Short(), false)
+}
+
+func TestOnlyRecentTransfersAreRemembered(t *testing.T) {
+	var u upkeep
+	u.have.Snapshots = []blockmap.Snapshot{{Gen: 1, ID: [16]byte{1}}, {Gen: 2, ID: [16]byte{2}}}
+	u.noteSending(0, [16]byte{3}, [16]byte{1})
+	u.noteSending(0, [16]byte{3}, [16]byte{2})
+	u.noteSending(0, [16]byte{4}, [16]byte{2})
+	u.noteSending(0, [16]byte{4}, [16]byte{2})
+	expect(t, "transfers", len(u.sending), 3)
+	u.noteRead(sendingNs, [16]byte{4})
+	expect(t, "the base of a stalled one", u.isSending(sendingNs+1, 1), false)
+	expect(t, "the base of one that reads", u.isSending(sendingNs+1, 2), true)
+	u.noteSending(sendingNs+1, [16]byte{5}, [16]byte{})
+	expect(t, "transfers later", len(u.sending), 2)
+}
+
+func TestAVolumeWithoutAScheduleToFollowReportsNoDelay(t *testing.T) {
+	for name, state := range map[string]func(*served){
+		"a replica": makeReplica,
+		"no clock":  func(v *served) { v.rig.node.Known.Clock.NowMs = 0 },
+	} {
+		v := newVolume(t)
+		keepHourly(v, 1)
+		v.run(second)
+		state(v)
+		v.skip(hourNs)
+		v.skip(2 * overdueNs)
+		expect(t, name, v.Space.ScheduleError, "")
+	}
+}
+
+func TestAScheduleThatIsSwitchedOffKeepsItsSnapshots(t *testing.T) {
+	v := newVolume(t)
+	keepHourly(v, 1)
+	v.run(second)
+	v.nowNs = hourNs - sendingNs/2
+	v.run(turnNs)
+	v.step(wire.TransferRequest{Step: wire.StepChanges, Stream: streamOf(v.stored()[0])})
+	v.skip(sendingNs / 2) // the first snapshot is surplus now, and waits for the transfer
+	keepHourly(v, 0)
+	v.skip(sendingNs)
+	expect(t, "snapshots", v.scheduledHours(), "01")
 }

@@ -3,6 +3,7 @@ package mapped
 import (
 	"testing"
 
+	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/blockmap"
 )
@@ -52,4 +53,27 @@ func TestOnlyItsNeighboursRestartTheCountOfASnapshot(t *testing.T) {
 	expectRestarts("the end of that deletion", "bdf")
 	k.Rollback(1, 1, blockmap.Snapshot{Name: "g", ID: [16]byte{1}})
 	expectRestarts("a rollback to a", "afg")
+}
+
+func TestWhichCountsOfAListAreUpToDate(t *testing.T) {
+	v := newVolume(t)
+	freed := func() *uint64 {
+		list := v.must(request{Op: wire.SnapshotList, Usage: true}).Snapshots
+		return list[0].FreesBytes
+	}
+	v.write(0, 1, 1)
+	v.snapshot("a")
+	expect(t, "while it equals the volume", *freed(), 0)
+	v.write(0, 1, 2)
+	expect(t, "after an overwrite", *freed() > 0, true)
+
+	v.snapshot("b")
+	v.throttle()
+	v.startDeletion(2)
+	q := wire.AdminRequest{ID: v.nextID(), Snapshot: &request{Op: wire.SnapshotList, Usage: true}}
+	v.Snapshot(q)
+	v.runBusy(usagePatienceNs / 2)
+	expect(t, "answered while its successor is being deleted", v.answers[q.ID].Snapshots != nil, false)
+	v.runBusy(usagePatienceNs)
+	expect(t, "the count in the end", v.answers[q.ID].Snapshots.Snapshots[0].FreesBytes, nil)
 }
