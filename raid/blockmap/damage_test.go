@@ -402,3 +402,76 @@ func TestOnlyAnOperatorsDefragmentingIsCancelled(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatAnUnwritableBlockMeansForAWrite(t *testing.T) {
+	for name, c := range map[string]struct {
+		bad  func(*straight) uint64
+		want [2]raid.DoneKind // of the write, and of its repetition
+	}{
+		"the head": {func(*straight) uint64 { return hundred.Home },
+			[2]raid.DoneKind{raid.DoneUnreadable, raid.DoneUnreadable}},
+		"its leaf": {func(s *straight) uint64 { return s.leafOf(s.m.head.root) },
+			[2]raid.DoneKind{raid.DoneDropped, raid.DoneWrite}},
+	} {
+		s := newStraight(t, hundred)
+		s.create("a")
+		s.mustWrite(0, filled(1))
+		s.owner.bad = map[uint64]bool{c.bad(s): true}
+		expect(t, name, [2]raid.DoneKind{s.write(perBlock, filled(2)), s.write(perBlock, filled(2))}, c.want)
+	}
+}
+
+func TestManyLostRowsAreZeroedInSeveralCommits(t *testing.T) {
+	s := newVolumeWithA(t)
+	list := &LostRows{}
+	for i := range uint64(zeroedBlocksMax + 1) {
+		list.Rows = append(list.Rows, []uint64{5000 + i})
+	}
+	s.must(func(token uint64) { s.m.Snapshots.ZeroUnused(token, list) })
+	expect(t, "rows that are left", len(list.Rows), 1)
+}
+
+func TestAnUnwritableLeafOfTheBaseTreeKeepsItsBlocks(t *testing.T) {
+	for name, c := range map[string]struct {
+		free     func(*cloned)
+		deleting bool
+	}{
+		"a deletion":     {func(c *cloned) { c.run(deleteA) }, false},
+		"a cancellation": {func(c *cloned) { c.must(c.m.Clone.CancelFlatten) }, true},
+	} {
+		clone := newCloned(t, 1024, map[uint64]byte{0: 1, 1000: 3})
+		clone.create("a")
+		clone.mustWrite(0, filled(2))
+		clone.must(clone.m.Clone.Flatten)
+		base := clone.m.head.clone.base
+		p, _ := clone.m.walk(base, 0)
+		copied, _ := p[levelsMax].place()
+		for _, e := range p[:levelsMax] {
+			place, _ := e.place()
+			clone.m.space.stuck[place] = true
+		}
+		c.free(clone)
+		for range 5 {
+			clone.m.Snapshots.Step(true)
+			clone.settle()
+		}
+		expect(t, name+": the copy is in use", clone.m.mayBeInUse(copied), true)
+		expect(t, name+": still deleting", clone.m.Snapshots.Deleting(), c.deleting)
+	}
+}
+
+func TestADeletionPassesACancelledFlattenThatWaitsForADisk(t *testing.T) {
+	c := newCloned(t, 1024, map[uint64]byte{0: 1, 1000: 3})
+	c.create("a")
+	c.must(c.m.Clone.Flatten)
+	c.owner.lost = map[uint64]bool{c.leafOf(c.m.head.clone.base): true}
+	c.must(c.m.Clone.CancelFlatten)
+	c.restart()
+	c.run(deleteA)
+	for range 5 {
+		c.m.Snapshots.Step(false)
+		c.settle()
+	}
+	expect(t, "entries of the table", c.run((*Keeper).List).Entries, 0)
+	expect(t, "leaks", c.m.Space().Lost, 0)
+}

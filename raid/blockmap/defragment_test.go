@@ -189,9 +189,11 @@ func repairsThick(t testing.TB, percent int, borrows bool) string {
 func TestAThickVolumeIsRepairedHoweverMuchWasOverwritten(t *testing.T) {
 	for _, percent := range []int{5, 10, 20, 35, 65, 95} {
 		for _, borrows := range []bool{false, true} {
-			if why := repairsThick(t, percent, borrows); why != "" {
-				t.Errorf("%d %%, borrowing %t: %s", percent, borrows, why)
-			}
+			t.Run(fmt.Sprintf("%d percent, borrowing %t", percent, borrows), func(t *testing.T) {
+				if why := repairsThick(t, percent, borrows); why != "" {
+					t.Error(why)
+				}
+			})
 		}
 	}
 }
@@ -292,4 +294,99 @@ func init() {
 			return ""
 		},
 	})
+}
+
+func TestWhenAnEstimateIsOutdatedAndARunIsDue(t *testing.T) {
+	s := newScattered(t, 1, 24*leafBlocks)
+	state := func() [3]bool { d := s.defragmentation(); return [3]bool{d.Stale, d.Due, d.Running} }
+	stale, due := [3]bool{true, false, false}, [3]bool{false, true, false}
+	running, settled := [3]bool{false, false, true}, [3]bool{}
+	sweep := &s.m.Snapshots.Sweep
+	expect(t, "never measured", state(), stale)
+	s.mustWrite(2*leafBlocks, filled(1))
+	s.must(sweep.Measure)
+	sweep.SetAutomatic(true)
+	expect(t, "without credit", state(), settled)
+	s.mustWrite(4*leafBlocks, filled(1))
+	expect(t, "with credit", state(), due)
+	sweep.SetAutomatic(false)
+	expect(t, "switched off", state(), settled)
+	sweep.SetAutomatic(true)
+	s.must(func(token uint64) { sweep.Defragment(token, false) })
+	expect(t, "when the credit is spent", state(), settled)
+	s.stream(5*leafBlocks, 6*leafBlocks, 1)
+	expect(t, "after many writes", state(), [3]bool{true, false, true})
+	s.must(sweep.Measure)
+	expect(t, "measured again", state(), running)
+	s.defragment()
+	expect(t, "afterwards", state(), settled)
+	expect(t, "an empty volume is stale", newStraight(t, thin).defragmentation().Stale, false)
+}
+
+// A growth of the pool ends the epoch, so the next owner has to find the reason in the head.
+func TestARunNotesThatItBorrowsBeforeItAsksForSpace(t *testing.T) {
+	s := newScattered(t, 8, 100)
+	s.requestDefragment()
+	var r Result
+	for n := 0; n < 10 && r.Err == nil; n++ {
+		r = s.ask(func(token uint64) { s.m.Snapshots.Sweep.Defragment(token, true) })
+	}
+	expect(t, "the last step", r.Err, ErrFull)
+	s.takeOverSweep()
+	expect(t, "stored", s.m.Space().Borrowed && s.defragmentation().Lacked, true)
+}
+
+func TestARunSaysWhatItCouldNotRead(t *testing.T) {
+	for name, c := range map[string]struct {
+		depth    int
+		measured bool
+	}{"data": {levelsMax, true}, "a leaf": {levelsMax - 1, false}} {
+		s := newScattered(t, 1, 24*leafBlocks)
+		s.read(0, 0, raid.BlockBytes)
+		s.owner.lost = map[uint64]bool{s.pathTo(0)[c.depth]: true}
+		s.takeOverSweep()
+		expect(t, name+": measuring succeeds", s.ask(s.m.Snapshots.Sweep.Measure).Err == nil, c.measured)
+		s.requestDefragment()
+		s.defragment()
+		expect(t, name+": outcome", s.defragmentation().Outcome, Incomplete)
+		expect(t, name+": measured", s.defragmentation().Measured, c.measured)
+	}
+}
+
+func TestEvacuationsMakeSpaceOrEndTheRun(t *testing.T) {
+	for name, c := range map[string]struct {
+		thick bool
+		free  uint64
+		want  Outcome
+	}{
+		"a thin volume":    {false, 1800, Completed},
+		"a thick volume":   {true, 1800, Completed},
+		"too little space": {false, 1200, OutOfSpace},
+	} {
+		t.Run(name, func(t *testing.T) {
+			var s *straight
+			if c.thick {
+				s = newOverwritten(t, 8, 50, c.free)
+			} else {
+				s = newScattered(t, 8, c.free)
+			}
+			s.requestDefragment()
+			s.defragment()
+			expect(t, "outcome", s.defragmentation().Outcome, c.want)
+			expect(t, "in one piece", s.scatteredReads(0, 8) == 1, c.want == Completed)
+		})
+	}
+}
+
+func TestAnEvacuationChoosesTheEmptiestSegmentsThatAreNew(t *testing.T) {
+	e := evacuation{tried: map[segment]bool{{0, 4}: true}}
+	for index, free := range []int{0, 3, 9, 5, 20, 2, 1} {
+		e.consider(segment{0, index}, free, 2)
+	}
+	if got := slices.Concat(e.byFree...); !slices.Equal(got, []segment{{0, 3}, {0, 2}}) {
+		t.Errorf("%v", got)
+	}
+	e = evacuation{}
+	e.consider(segment{}, 0, 2)
+	expect(t, "a full segment is a candidate", e.candidates, 0)
 }

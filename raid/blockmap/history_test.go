@@ -572,14 +572,17 @@ func testHistories(t *testing.T, from int64, events ...string) {
 		from, to = *seedFlag, *seedFlag+1
 	}
 	total := map[string]int{}
-	for seed := from; seed < to; seed++ {
-		r, found := history(seed)
-		if found != nil {
-			t.Fatalf("history %d, step %d: %v", seed, r.now, found)
-		}
-		for k, n := range r.count {
-			total[k] += n
-		}
+	for seed := from; seed < to && !t.Failed(); seed++ {
+		t.Run(fmt.Sprint(seed), func(t *testing.T) {
+			r, found := history(seed)
+			if found != nil {
+				t.Fatalf("history %d, step %d: %v", seed, r.now, found)
+			}
+			total["histories"]++
+			for k, n := range r.count {
+				total[k] += n
+			}
+		})
 	}
 	t.Log(total)
 	events = append(events, streamEvents...)
@@ -588,7 +591,7 @@ func testHistories(t *testing.T, from int64, events ...string) {
 		"defragment steps", "evacuation steps",
 		"snapshots during a move", "deleted during a move", "rollbacks during a move", "crashes during a move",
 		"drops during a move", "discards during a move", "lost rows during a move", "incrementals during a move") {
-		if total[k] == 0 && *seedFlag < 0 {
+		if total[k] == 0 && total["histories"] == *seeds {
 			t.Errorf("no history has any %s", k)
 		}
 	}

@@ -451,3 +451,82 @@ func TestAMapIsIdleOnlyWithoutWork(t *testing.T) {
 		}
 	}
 }
+
+// A barrier is dropped when the owner ends, and the next owner may lack the writes before it.
+func TestASnapshotWhoseBarrierIsDroppedIsNotReported(t *testing.T) {
+	s := newVolumeWithA(t)
+	change := s.late(func() { takeNew(&s.m.Snapshots, 99) })
+	s.owner.end(s.owner.fences[0], raid.DoneDropped, nil)
+	s.owner.fences = nil
+	change.pass(s)
+	expect(t, "the result", s.results[99].Err, ErrBusy)
+}
+
+// The owner mutes a write that has committed, but whose host must get no answer.
+func TestAMutedChangeHasCommitted(t *testing.T) {
+	s := newVolumeWithA(t)
+	change := s.late(func() { takeNew(&s.m.Snapshots, 99) })
+	s.owner.end(change.writes[0], raid.DoneMuted, nil)
+	s.settle()
+	expect(t, "the result", s.results[99].Err, nil)
+}
+
+func TestACancellationSparesOtherJobs(t *testing.T) {
+	s := newVolumeWithA(t, deleteA)
+	k := &s.m.Snapshots
+	k.Step(true)
+	takeNew(k, 99)
+	expect(t, "background work can be cancelled", k.Queued(0), false)
+	k.Cancel(0)
+	k.Cancel(98)
+	s.settle()
+	expect(t, "the step still runs", k.Stepping(), false)
+	expect(t, "new snapshots", len(s.results[99].Snapshots), 1)
+}
+
+func TestASuspendedVolumeStillNamesItsData(t *testing.T) {
+	s := newVolumeWithA(t)
+	s.m.Snapshots.Changes(99, 0, 1, 0)
+	expect(t, "results", len(s.m.Take(0, false).Results), 1)
+	s.restart()
+	_, known := s.m.Snapshots.Have()
+	expect(t, "its snapshots are known after a takeover", known, false)
+}
+
+func TestWhichSnapshotsALinkOrACopyPins(t *testing.T) {
+	for name, c := range map[string]struct {
+		op   operation
+		id   [16]byte
+		want error
+	}{
+		"the offered point":    {editing(Edit{Link: Link{Offered: idOfNew}}), idOfNew, ErrPoint},
+		"another of a replica": {becomeReplica, idOfNew, nil},
+		"one without an id":    {becomeReplica, [16]byte{}, nil},
+		"beside an increment":  {beginCopy, idOfNew, nil},
+		"beside a full copy":   {editing(Edit{Begin: idOfCopy}), [16]byte{}, nil},
+		"the source of the clone": {func(k *Keeper, token uint64) { beginCopy(k, 98); endClone(k, token) }, idOfCopy,
+			nil},
+	} {
+		s := newVolumeWithA(t, c.op)
+		s.m.Snapshots.Sets.Keeps = func(*Snapshot) bool { return false }
+		expect(t, name, s.m.Snapshots.Pin(&Snapshot{ID: c.id}), c.want)
+	}
+}
+
+// Replication edits its link every few seconds, and hosts keep probing a replica.
+func TestOnlyADemotionWaitsForHosts(t *testing.T) {
+	for _, role := range []Role{Primary, Replica} {
+		edit := editing(Edit{Link: Link{Role: role}})
+		s := newVolumeWithA(t, edit)
+		s.m.Barrier(97)
+		expect(t, "an edit that keeps the role", s.run(edit).Err, nil)
+	}
+}
+
+func TestASnapshotTableGrowsForTheMemberOfASet(t *testing.T) {
+	s := newStraight(t, thin)
+	for i := range perTable {
+		s.create(fmt.Sprint(i))
+	}
+	expect(t, "the cut", s.m.Snapshots.Sets.CheckCut("member"), nil)
+}

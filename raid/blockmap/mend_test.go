@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // salvage puts back older versions of some blocks, and loads the map again.
@@ -247,4 +248,198 @@ func TestAMendedMapIsServedByMetadataFromBeforeTheSalvage(t *testing.T) {
 	if kind := s.write(0, filled(2)); kind != raid.DoneWrite {
 		t.Fatalf("a write ends with %d", kind)
 	}
+}
+
+// pathTo returns the places of the live tree's blocks above l, and of its data.
+func (s *straight) pathTo(l uint64) (places [levelsMax + 1]uint64) {
+	p, _ := s.m.walk(s.m.head.root, l)
+	for depth, e := range p {
+		places[depth], _ = e.place()
+	}
+	return places
+}
+
+// A block that was never stored holds whatever was there before, which may look like entries.
+func TestALeafThatHoldsOtherDataReturnsToItsSnapshot(t *testing.T) {
+	for name, wrong := range map[string]entry{
+		"beyond the volume":    at(2, 2*gib),
+		"in the table":         at(2, 5),
+		"a distant generation": at(2+2*lostGenerationsMax, 5000),
+	} {
+		s := newStraight(t, thin)
+		s.mustWrite(0, filled(1))
+		s.create("a")
+		s.mustWrite(1, filled(2))
+		other := &block{data: filled(0)}
+		other.setEntry(0, wrong)
+		s.salvage(map[uint64][]byte{s.pathTo(0)[levelsMax-1]: other.data})
+		expect(t, name, s.has(0, 1), "")
+	}
+}
+
+// That snapshot's tree may name blocks that were freed, and hold other data by now.
+func TestAMendIgnoresASnapshotThatIsBeingDeleted(t *testing.T) {
+	s := newStraight(t, thin)
+	s.mustWrite(0, filled(1))
+	s.create("a")
+	s.mustWrite(0, filled(2))
+	s.mustWrite(leafBlocks, filled(2))
+	b := s.create("b")
+	s.mustWrite(0, filled(3))
+	s.mustWrite(leafBlocks, filled(3))
+	leaf := s.pathTo(0)[levelsMax-1]
+	s.run(func(k *Keeper, token uint64) { k.Delete(token, b) })
+	s.m.shape.stepMaps = levelsMax // a step frees one leaf
+	s.m.Snapshots.Step(true)
+	s.settle()
+	free := s.m.Space().Free
+	s.salvage(map[uint64][]byte{leaf: filled(0)})
+	s.expectBlock(0, 0, 1)
+	expect(t, "free blocks", s.m.Space().Free, free)
+}
+
+func TestAMendProtectsTheBlocksThatOnlyASnapshotNames(t *testing.T) {
+	s := newStraight(t, thin)
+	s.run((*Keeper).List)
+	older := s.versions(s.m.space.bitmapOf(0))
+	s.mustWrite(0, filled(1))
+	a := s.create("a")
+	s.mustWrite(0, filled(2))
+	s.salvage(older)
+	s.run((*Keeper).List)
+	s.reuse()
+	s.expectBlock(a, 0, 1)
+	s.expectBlock(0, 0, 2)
+}
+
+// The table has lost the newest snapshot. Deleting the older one must spare the volume's blocks.
+func TestAMendFindsTheParentOfTheVolume(t *testing.T) {
+	s := newStraight(t, thin)
+	s.mustWrite(0, filled(1))
+	a := s.create("a")
+	older := s.versions(thin.Home + 1)
+	s.create("b")
+	s.salvage(older)
+	s.freeSnapshots(a)
+	s.reuse()
+	s.expectBlock(0, 0, 1)
+}
+
+func TestAMendKeepsAParentThatIsNotTheNewestSnapshot(t *testing.T) {
+	for name, c := range map[string]struct {
+		op   operation
+		want uint32
+	}{
+		"after a rollback":      {rollBackA, 1},
+		"after a discarded one": {editing(Edit{Restore: true}), 0},
+	} {
+		s := newVolumeWithA(t, c.op)
+		s.salvage(nil)
+		s.run((*Keeper).List)
+		expect(t, name, s.m.head.parent, c.want)
+	}
+}
+
+func TestAVolumeIsMendedWithoutItsSnapshotTable(t *testing.T) {
+	s := newVolumeWithA(t)
+	s.owner.lost = map[uint64]bool{thin.Home + 1: true}
+	s.salvage(nil)
+	s.expectBlock(0, 0, 2)
+	s.owner.lost = nil
+	s.mustWrite(1, filled(3))
+	s.expectBlock(1, 1, 0)
+	expect(t, "the parent", s.m.head.parent, 1)
+}
+
+func TestWhichUnreadableBlocksOfTheTreeAreReplaced(t *testing.T) {
+	for name, c := range map[string]struct {
+		depth    int
+		ops      []operation
+		replaced bool
+		lost     uint64
+	}{
+		"a leaf":           {levelsMax - 1, nil, true, leafBlocks},
+		"an inner block":   {levelsMax - 2, nil, false, 2*leafBlocks - 2},
+		"a replica's leaf": {levelsMax - 1, []operation{becomeReplica}, false, leafBlocks},
+		"a leaf of a copy": {levelsMax - 1, []operation{beginCopy}, false, leafBlocks},
+	} {
+		s := newVolumeWithA(t, c.ops...)
+		place := s.pathTo(0)[c.depth]
+		before := s.versions(place)[place]
+		s.owner.lost = map[uint64]bool{place: true}
+		s.salvage(nil)
+		s.run((*Keeper).List)
+		expect(t, name, !bytes.Equal(s.owner.stored(place), before), c.replaced)
+		expect(t, name+": unreadable blocks", s.m.Space().Unreadable, c.lost)
+	}
+}
+
+func TestDamageInASnapshotLeavesTheLiveTreeAlone(t *testing.T) {
+	for name, damage := range map[string]func(s *straight, leaf uint64){
+		"an unreadable leaf": func(s *straight, leaf uint64) { s.owner.lost = map[uint64]bool{leaf: true} },
+		"an empty leaf":      func(s *straight, leaf uint64) { s.owner.disk[leaf] = filled(0) },
+		"a lost entry": func(s *straight, leaf uint64) {
+			(&block{data: s.owner.disk[leaf]}).setEntry(0, at(1, lostPlace))
+		},
+	} {
+		s := newVolumeWithA(t)
+		leaf := s.leafOf(s.m.Snapshots.table[0].root)
+		damage(s, leaf)
+		before := s.versions(leaf)[leaf]
+		expect(t, name, s.counts(0)+s.has(0, 2), "")
+		expect(t, name+": unchanged", bytes.Equal(s.owner.stored(leaf), before), true)
+	}
+}
+
+// Marking an entry in a shared leaf would change the snapshot.
+func TestOfTwoAddressesWithOneBlockOnlyTheVolumesOwnIsLost(t *testing.T) {
+	s := newStraight(t, thin)
+	s.mustWrite(0, filled(1))
+	a := s.create("a")
+	s.mustWrite(leafBlocks, filled(2))
+	(&block{data: s.owner.disk[s.pathTo(leafBlocks)[levelsMax-1]]}).setEntry(1, at(2, s.pathTo(0)[levelsMax]))
+	expect(t, "lost blocks", s.counts(1), "")
+	s.mustWrite(leafBlocks+1, filled(3))
+	s.expectBlock(a, 0, 1)
+	s.expectBlock(0, leafBlocks, 2)
+}
+
+func TestAMendWaitsForItsBitmapAndWorksInBoundedCommits(t *testing.T) {
+	limits := fullShape
+	limits.pageBits = 8
+	c := Config{Parts: []uint64{1024}, K: 1, UnitBlocks: 1}
+	s := newStraight(t, c)
+	s.m = newMap(c, limits)
+	var bitmaps []uint64
+	for page := range s.m.space.pages {
+		bitmaps = append(bitmaps, s.m.space.bitmapOf(page))
+	}
+	older := s.versions(bitmaps...)
+	s.stream(0, 600, 1)
+	for place, data := range older {
+		s.owner.disk[place] = data
+	}
+	c.Salvages, c.Blocks = 1, 1000
+	s.m, s.blocks = newMap(c, limits), nil
+	s.m.Snapshots.List(99)
+	if fx := s.m.Take(0, false); len(fx.Requests) > 0 {
+		t.Errorf("a suspended volume is mended: %+v", fx.Requests)
+	}
+	s.settle()
+	for l := range uint64(600) {
+		if !s.m.mayBeInUse(s.placeOf(l)) {
+			t.Fatalf("block %d is free", l)
+		}
+	}
+	expect(t, "commits are small", slices.Max(s.blocks) <= mendChangedMax+1, true)
+}
+
+// After a violated invariant, nothing may be written.
+func TestAReadOnlyMapIsNotMended(t *testing.T) {
+	s := newVolumeWithA(t)
+	c := thin
+	c.Salvages, c.Guard = 1, &rule.Guard{Earlier: []*rule.Violation{{}}}
+	s.m, s.blocks = New(c), nil
+	s.expectBlock(0, 0, 2)
+	expect(t, "writes", len(s.blocks), 0)
 }

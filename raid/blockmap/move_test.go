@@ -2,6 +2,7 @@ package blockmap
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/binary"
 	"errors"
 	"fmt"
@@ -258,5 +259,69 @@ func TestADamagedRecordIsRefused(t *testing.T) {
 		if kind := s.write(0, filled(2)); kind != raid.DoneUnreadable {
 			t.Errorf("with a wrong %s, a write ends with %d", field, kind)
 		}
+	}
+}
+
+func TestAnUnreadableBlockStaysWhileItsNeighboursMove(t *testing.T) {
+	s := newShared(t, 0, true)
+	s.m.Confine(0)
+	s.run((*Keeper).List)
+	s.m.head.next = uint64(s.m.space.parts[1].page) << 32
+	s.mustWrite(leafBlocks, bytes.Repeat(filled(2), 8))
+	s.m.Confine(1)
+	s.owner.lost = map[uint64]bool{s.placeOf(leafBlocks + 3): true}
+	for s.vacateStep().More {
+	}
+	for l := uint64(leafBlocks); l < leafBlocks+8; l++ {
+		expect(t, fmt.Sprint("block ", l, " has stayed"), s.m.space.leaves(s.placeOf(l)), l == leafBlocks+3)
+	}
+	s.mustWrite(0, filled(3))
+	expect(t, "repairs after another write", s.m.Snapshots.Sweep.Status().Repaired, 0)
+	s.mustWrite(leafBlocks+3, filled(3))
+	expect(t, "repairs after it is overwritten", s.m.Snapshots.Sweep.Status().Repaired, 1)
+}
+
+func TestABlockStaysIfItsMoveCouldNotBeRecorded(t *testing.T) {
+	stuck := func(place func(*straight) uint64) func(*straight) {
+		return func(s *straight) { s.m.space.stuck[place(s)] = true }
+	}
+	oldBitmap := func(s *straight) uint64 { return s.m.space.parts[1].bitmap }
+	for name, c := range map[string]struct {
+		damage func(*straight)
+		want   error
+	}{
+		"an unwritable head":   {stuck(func(*straight) uint64 { return 0 }), ErrUnwritable},
+		"an unwritable leaf":   {stuck(func(s *straight) uint64 { return s.leafOf(s.m.head.root) }), ErrUnwritable},
+		"an unwritable bitmap": {stuck(oldBitmap), ErrUnwritable},
+		"the bitmap calls it free": {func(s *straight) {
+			_, _, bit := s.m.space.page(s.placeOf(0))
+			b := &block{data: s.owner.disk[oldBitmap(s)]}
+			b.flip(bit)
+			b.flip(bit + 1)
+		}, ErrLost},
+		"an entry beyond the volume": {func(s *straight) {
+			s.m.cache.get(s.pathTo(0)[levelsMax-2]).setEntry(0, at(1, 2*gib))
+		}, ErrLost},
+	} {
+		s := newShared(t, 0, false)
+		s.expectBlock(0, 0, 1)
+		c.damage(s)
+		r := s.vacateStep()
+		expect(t, name, cmp.Or(r.Err, r.Skipped), c.want)
+		expect(t, name+": moved blocks", s.m.Snapshots.Sweep.Status().Moved, 0)
+	}
+}
+
+func TestARecordWithoutBlocksOrDepthIsRefused(t *testing.T) {
+	for name, header := range map[string][2]uint32{
+		"no depth": {0, 1}, "no blocks": {levelsMax, 0}, "too many blocks": {levelsMax, moveBlocksMax + 1},
+	} {
+		b := make([]byte, raid.BlockBytes)
+		binary.LittleEndian.PutUint32(b, header[0])
+		binary.LittleEndian.PutUint32(b[4:], header[1])
+		for i := range moveBlocksMax + 1 {
+			b[moveHeaderBytes+i*relocationBytes+2] = 1 // its old entry names block 0
+		}
+		expect(t, name+" is accepted", new(moveRecord).decode(b, gib), false)
 	}
 }

@@ -161,3 +161,53 @@ func TestDaysBeginInTheSchedulesZone(t *testing.T) {
 		t.Errorf("hourly snapshots at the hours %v", got)
 	}
 }
+
+func TestTheShortestPeriodDecidesWhenASnapshotIsDue(t *testing.T) {
+	const week = start - start%weekMs + monday
+	for name, c := range map[string]struct {
+		s       Schedule
+		afterMs int64
+	}{
+		"hourly": {Schedule{Hourly: 1}, hourMs},
+		"daily":  {Schedule{Daily: 1, Weekly: 1}, dayMs},
+		"weekly": {Schedule{Weekly: 1}, weekMs},
+	} {
+		expect(t, name+", a moment before", c.s.Due(clockAt(week+c.afterMs-1), week, false), false)
+		expect(t, name, c.s.Due(clockAt(week+c.afterMs), week, false), true)
+	}
+}
+
+func TestRetentionSparesWhatItDoesNotOwn(t *testing.T) {
+	for name, c := range map[string]struct {
+		flags            uint32 // of the oldest snapshot
+		scheduled, point uint32
+	}{
+		"both kinds":    {Scheduled | Received, 1, 1},
+		"a manual one":  {0, 2, 2},
+		"a pinned one":  {Scheduled | Received | Pinned, 2, 2},
+		"only received": {Received, 2, 1},
+	} {
+		var have []Snapshot
+		for i := range int64(3) {
+			have = append(have, Snapshot{Gen: uint32(i + 1), Flags: Scheduled | Received, TimeMs: start + i*hourMs,
+				ArrivedS: uint32((start + i*hourMs) / 1000)})
+		}
+		have[0].Flags = c.flags
+		gen, _ := Schedule{Hourly: 1}.Surplus(clockAt(start), have)
+		expect(t, name+": the surplus snapshot", gen, c.scheduled)
+		gen, _ = Schedule{Hourly: 1}.SurplusPoint(clockAt(start), have)
+		expect(t, name+": the surplus point", gen, c.point)
+	}
+}
+
+func TestAScheduleKeepsTheFirstSnapshotOfEachPeriod(t *testing.T) {
+	const midnight = start - start%dayMs
+	var have []Snapshot
+	for i := range int64(3) {
+		have = append(have, Snapshot{Gen: uint32(i + 1), Flags: Scheduled, TimeMs: midnight + i*hourMs})
+	}
+	gen, _ := Schedule{Daily: 1}.Surplus(clockAt(midnight+2*hourMs), have)
+	expect(t, "the surplus snapshot", gen, 2)
+	have[0].Flags |= Pinned
+	expect(t, "expendable ones beside a pinned one", len(Schedule{}.Expendable(start, have, false)), 2)
+}

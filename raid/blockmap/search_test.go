@@ -221,3 +221,21 @@ func TestEveryFreeBlockIsFound(t *testing.T) {
 		}
 	}
 }
+
+func TestAnUnreadableBitmapDoesNotHideItsNeighbours(t *testing.T) {
+	s := fullPool(t, 100, map[int]int{90: 8, 92: 8})
+	s.owner.lost = map[uint64]bool{s.m.space.bitmapOf(1): true, s.m.space.bitmapOf(92): true}
+	s.mustWrite(0, filled(1))
+	expect(t, "its page", s.m.space.segmentOf(s.placeOf(0)).page, 90)
+}
+
+func TestATakeoverReadsOnlyAsManyBitmapsAsItNeeds(t *testing.T) {
+	c := thin
+	c.Parts = []uint64{1000 * fullShape.pageBits}
+	s := newStraight(t, c)
+	for l := range uint64(100) {
+		s.mustWrite(l, filled(1))
+	}
+	_, complete := s.m.space.openBlocks()
+	expect(t, "all pages are counted", complete, false)
+}

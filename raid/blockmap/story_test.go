@@ -219,8 +219,10 @@ func (s *straight) has(gen uint32, c byte) string {
 
 func TestStories(t *testing.T) {
 	for rule, tell := range stories {
-		if why := tell(t); why != "" {
-			t.Errorf("%s: %s", rule, why)
-		}
+		t.Run(rule, func(t *testing.T) {
+			if why := tell(t); why != "" {
+				t.Error(why)
+			}
+		})
 	}
 }

@@ -35,3 +35,26 @@ func TestRoutineDeletionsKeepTheTrend(t *testing.T) {
 		}
 	}
 }
+
+func TestWhatTheTrendIsMeasuredFrom(t *testing.T) {
+	type sample struct{ minutes, taken int64 }
+	const hour, day = 60, 24 * 60
+	for name, c := range map[string]struct {
+		samples []sample
+		want    uint64
+	}{
+		"an hour":                {[]sample{{0, 1000}, {hour, 1010}}, 240},
+		"less than an hour":      {[]sample{{0, 1000}, {hour - 1, 1010}}, 0},
+		"no growth":              {[]sample{{0, 1000}, {hour, 990}}, 0},
+		"the last two days":      {[]sample{{0, 0}, {day, 5000}, {2 * day, 5100}}, 100},
+		"the clock was set back": {[]sample{{9 * day, 1000}, {0, 1000}, {hour, 1010}}, 240},
+		"the time is unknown":    {[]sample{{0, 1000}, {-start / 60_000, 1005}, {hour, 1010}}, 240},
+	} {
+		m, got := &Map{known: true}, uint64(0)
+		for _, x := range c.samples {
+			m.head.taken = x.taken
+			got = m.Trend((start/60_000 + x.minutes) * 60_000)
+		}
+		expect(t, name, got, c.want)
+	}
+}
