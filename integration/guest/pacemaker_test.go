@@ -115,6 +115,7 @@ func (s *sharedSite) addAndRetireVolume(hosts []*sharedHost) {
 	s.each(disconnect, hosts...)
 	s.onNode(removal.Script("volume detach"))
 	s.each("fence_clade -o check; sleep 25; systemctl is-active watchdog", hosts...) // it checks every 10 s
+	s.clade("volume delete logs --yes")
 }
 
 // outlastOutage pauses all nodes for longer than the watchdog daemon tolerates a slow test.
