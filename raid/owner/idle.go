@@ -20,20 +20,23 @@ func (o *Owner) IdleUntilNs() int64 {
 	return untilNs
 }
 
-// Waits reports whether the owner is idle apart from requests that are at healthy disks. A Turn
-// then does nothing before the next input or Tick. After a Turn with effects that is unknown,
-// because one step can lead to the next.
-func (o *Owner) Waits() bool {
+// WaitsUntilNs is IdleUntilNs for an owner that may have requests at healthy disks: it needs no
+// Turn before its next input or Tick. After a Turn with effects that is unknown, because one step
+// can lead to the next.
+func (o *Owner) WaitsUntilNs() int64 {
 	q, l := &o.queue, &o.reads
 	pending := len(q.barriers) + len(q.verifying.next) + len(l.want) + len(l.stuck) + len(l.failed) + len(l.ahead.due)
-	if o.free.Any() || q.dirty || pending > 0 || o.upkeepDueNs() <= o.now {
-		return false
+	if o.free.Any() || q.dirty || pending > 0 {
+		return 0
 	}
-	return !slices.ContainsFunc(o.disks, func(x *disk) bool {
+	untilNs := o.upkeepDueNs()
+	for _, x := range o.disks {
 		connected := x.link.up && x.link.started && !x.link.nodeDead
-		healthy := connected && x.inW && x.inSync && x.away.drop == dropNone
-		return !healthy && x.idleUntilNs() <= o.now
-	})
+		if healthy := connected && x.inW && x.inSync && x.away.drop == dropNone; !healthy {
+			untilNs = min(untilNs, x.idleUntilNs())
+		}
+	}
+	return untilNs
 }
 
 // upkeepDueNs returns when the owner has work that no reply of a disk causes, or 0 if it has now.

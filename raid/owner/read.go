@@ -113,6 +113,7 @@ func (o *Owner) overdueReads() {
 		o.noteReadTimeout(out)
 		o.reads.inFlight.take(out.x, out.id)
 		o.requeue(out)
+		o.queue.dirty = true // the reads that waited for its run need another step
 	}
 	if queued && !silent { // a deep queue would otherwise be searched in every turn
 		o.reads.inFlight.checkNs = o.now + queueGrainNs

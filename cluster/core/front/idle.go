@@ -46,10 +46,13 @@ func targetIdleUntilNs(v *Volume) int64 {
 	return v.announcements.nextNs
 }
 
-// mayWait reports whether only an input or a Tick can give the volume work.
-func (v *Volume) mayWait() bool {
+// waitsUntilNs returns until when only an input or a Tick can give the volume work, or 0.
+func (v *Volume) waitsUntilNs() int64 {
 	serves := v.Owner != nil && len(v.shown.slots) == 0 && targetIdleUntilNs(v) != 0
-	return serves && v.Owner.Waits() && (v.Map == nil || v.Map.Waits())
+	if !serves || (v.Map != nil && !v.Map.Waits()) {
+		return 0
+	}
+	return v.Owner.WaitsUntilNs()
 }
 
 // MissedWork scans all volumes, as turns would without the ready list, and returns an error if one
@@ -58,11 +61,9 @@ func (s *Schedule) MissedWork() error {
 	for _, v := range s.fr.vols {
 		at := &v.scheduled
 		switch {
-		case at.waits && !v.mayWait():
-			// After the wait, a Raft command may advance the owner's clock before the Tick does.
-			if s.fr.now < at.untilNs {
-				return fmt.Errorf("volume %d has got work while it waits", v.ID)
-			}
+		case at.waits && s.fr.now >= at.untilNs: // the next Tick ends its wait
+		case at.waits && v.waitsUntilNs() <= s.fr.now:
+			return fmt.Errorf("volume %d has got work while it waits", v.ID)
 		case at.waits:
 			if fx := v.Owner.Turn(); fx.Any() {
 				return fmt.Errorf("the owner of volume %d waits although it has work: %+v", v.ID, *fx)

@@ -290,8 +290,12 @@ func (s *Schedule) Tick() {
 // appends their ids to slept.
 func (s *Schedule) Retire(slept []raid.VolumeID) []raid.VolumeID {
 	for v := range s.Due() {
-		if at := &v.scheduled; at.visited && v.mayWait() {
-			at.waits, at.untilNs = true, min(v.Owner.NextTickNs(), s.fr.now+waitNs)
+		at := &v.scheduled
+		if !at.visited {
+			continue
+		}
+		if untilNs := v.waitsUntilNs(); untilNs > s.fr.now {
+			at.waits, at.untilNs = true, min(untilNs, v.Owner.NextTickNs(), s.fr.now+waitNs)
 		}
 	}
 	if s.fr.now-s.retiredNs < lingerNs {
