@@ -51,6 +51,7 @@ func (w *world) mayLoseWrites() {
 		return
 	}
 	w.history.judge()
+	w.dropCloneOrigins()
 	w.history.rolledBack, w.history.forked = true, true
 	w.operator.paused = true
 	c := &lossyCut{late: kind == cutLate, commanded: map[raid.VolumeID]bool{},
@@ -78,6 +79,17 @@ func (w *world) mayLoseWrites() {
 	w.rest()
 	w.checks.everything()
 	w.settleVolumesExcept(c.hasHoles)
+}
+
+// dropCloneOrigins removes what the judgement has added to the keepers' snapshots. These moments
+// have no ids, so no list of snapshots contains them.
+func (w *world) dropCloneOrigins() {
+	for _, k := range w.operator.keepers {
+		if v := w.newestState().Slot(k.slot); v != nil {
+			m := &w.history.volume(k.slot, uint64(v.ID())).moments
+			m.all = slices.DeleteFunc(m.all, func(x *moment) bool { return x.id == "" })
+		}
+	}
 }
 
 // hasHoles reports whether a volume or its origin has lost blocks, also in a map's free space.
@@ -234,8 +246,6 @@ func (c *lossyCut) rereadSnapshots() {
 		if v := s.Slot(k.slot); v != nil {
 			h := w.history.volume(k.slot, uint64(v.ID()))
 			h.losses.rewound = !c.late
-			// The judgement has added the origins of clones, which have no ids.
-			h.moments.all = slices.DeleteFunc(h.moments.all, func(x *moment) bool { return x.id == "" })
 			for _, x := range h.moments.all {
 				x.gone, x.recheck = x.gone && !x.doomed, !x.doomed
 				pending = append(pending, x)
