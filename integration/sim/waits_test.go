@@ -7,7 +7,7 @@ import "testing"
 func TestAWaitEndsForWorkThatNoReplyCauses(t *testing.T) {
 	for name, c := range map[string]struct {
 		seed     uint64
-		features features
+		features featureSet
 	}{
 		"a missing disk is asked again": {10000800300209, featClone | featSAN | featThrottle},
 		"a run of reads is overdue": {10000800300530,
