@@ -29,7 +29,7 @@ func (c *checkpoints) appendix(used, space int) []byte {
 	if 4+len(acks) > space {
 		acks = nil
 	}
-	recent := c.pages.recent.newest(c.pages.nowNs, min(space-4-len(acks), int(c.jrn.size/appendixShare)))
+	recent := c.pages.listForCheckpoint(min(space-4-len(acks), int(c.jrn.size/appendixShare)))
 	if len(acks)+len(recent) == 0 {
 		return nil
 	}

@@ -91,10 +91,10 @@ func (c *checksums) note(puts []put) {
 	for i := range puts {
 		q := &puts[i]
 		c.unsynced += len(q.data)
-		c.setSum(q.chunk, q.id, q.block, q.sum, q.data, q.rseq)
 		if len(c.badBlocks) > 0 && q.sum == raid.ChecksumOf(q.data) {
 			c.clearBad(q.id, q.block)
 		}
+		c.setSum(q.chunk, q.id, q.block, q.sum, q.data, q.rseq)
 	}
 }
 
@@ -118,7 +118,7 @@ func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, data []by
 	if !p.dirty {
 		c.vols.pacing.replay.countPage(c.nowNs - p.changedNs)
 	}
-	p.store(block, sum, data)
+	c.store(p, block, sum, data)
 	p.changedNs = c.nowNs
 	p.rseq = max(p.rseq, rseq)
 	c.touch(p)
@@ -128,8 +128,8 @@ func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, data []by
 // with the complement of their checksum: they may be all that is left.
 func (c *checksums) lose(chunk uint64, block uint32, id pageID, rseq raid.Seq) {
 	b, _ := c.super.readBlocks(c.dev, chunk, block, 1)
-	c.setSum(chunk, id, block, ^raid.ChecksumOf(b), b, rseq)
 	c.clearBad(id, block)
+	c.setSum(chunk, id, block, ^raid.ChecksumOf(b), b, rseq)
 }
 
 // distrust makes a page for a region whose page is lost. Each block gets a checksum that does not
@@ -144,10 +144,10 @@ func (c *checksums) distrust(p *page) {
 	}
 	for at := range uint32(raid.BlocksPerRegion) {
 		b, _ := c.super.readBlocks(c.dev, p.chunk, at, 1)
-		p.store(at, ^raid.ChecksumOf(b), b)
 		if c.replaying {
 			c.markBad(p.id, at)
 		}
+		c.store(p, at, ^raid.ChecksumOf(b), b)
 	}
 	for i := range p.lost {
 		p.lost[i] = 0xFF

@@ -20,6 +20,10 @@ import (
 // clock, which stands still during a call.
 const cacheNs = 6_000_000_000
 
+// repairNs is how long the list keeps its entries while bad blocks await their repair. The power
+// may fail again before enough nodes have started, and only the list leads Open to those blocks.
+const repairNs = 600_000_000_000
+
 // The flags of an entry.
 const (
 	pageFromScratch = 1 << iota // the page does not build on an earlier version
@@ -102,10 +106,15 @@ func fingerprint(data []byte, sum uint32) uint32 {
 	return uint32(xxh3.HashSeed(data[raid.BlockBytes-16:], uint64(sum)))
 }
 
-// store sets the checksum of a block that is in place, and remembers the change for the list.
-func (p *page) store(block, sum uint32, data []byte) {
+// store sets the checksum of a block that is in place, and remembers the change for the list. A
+// block that awaits its repair gets a wrong fingerprint, so that the next Open reports it again.
+func (c *checksums) store(p *page, block, sum uint32, data []byte) {
 	p.set(block, sum)
-	p.changed = append(p.changed, blockPrint{block, fingerprint(data, sum)})
+	listed := blockPrint{block, fingerprint(data, sum)}
+	if c.isBad(p.id, block) {
+		listed.fingerprint = ^listed.fingerprint
+	}
+	p.changed = append(p.changed, listed)
 }
 
 // add lists a page whose next version is about to be written.
@@ -172,11 +181,19 @@ func (l *recentPages) started(nowNs int64) {
 	}
 }
 
-// newest forgets expired entries, and the oldest ones beyond a limit in bytes. It returns the rest.
-func (l *recentPages) newest(nowNs int64, limit int) []byte {
+// listForCheckpoint returns the list, within a limit in bytes.
+func (c *checksums) listForCheckpoint(limit int) []byte {
+	if len(c.badBlocks) > 0 {
+		return c.recent.since(c.nowNs-repairNs, limit)
+	}
+	return c.recent.since(c.nowNs-cacheNs, limit)
+}
+
+// since forgets earlier entries, and the oldest ones beyond a limit in bytes. It returns the rest.
+func (l *recentPages) since(oldestNs int64, limit int) []byte {
 	segments, bytes := 0, 0
 	for _, s := range l.segments {
-		if nowNs-s.atNs <= cacheNs && len(l.encoded)-bytes <= limit {
+		if s.atNs >= oldestNs && len(l.encoded)-bytes <= limit {
 			break
 		}
 		segments++

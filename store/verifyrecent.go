@@ -246,6 +246,11 @@ func (c *checksums) settleBad(v *volume) {
 	}
 }
 
+func (c *checksums) isBad(id pageID, block uint32) bool {
+	blocks := c.badBlocks[id]
+	return blocks != nil && blocks.has(block)
+}
+
 func (c *checksums) markBad(id pageID, block uint32) {
 	if c.badBlocks == nil {
 		c.badBlocks = map[pageID]*blockBits{}

@@ -166,6 +166,31 @@ var lostCacheStories = map[string]func(testing.TB){
 		r.cache.cut(func(off int64) bool { return off >= from })
 		r.mustReport(8)
 	},
+	"BAD_AGAIN": func(t testing.TB) { // the replay stores the lost blocks, and the power fails again
+		r := newCacheRig(t)
+		r.put(512, 8)
+		from := r.areas().Data.Offset
+		r.cache.cut(func(off int64) bool { return off >= from })
+		r.mustReport(8)
+		r.idle(2500)
+		r.mustReport(8)
+	},
+	"BAD_KEPT": func(t testing.TB) { // no repair comes for a minute
+		r := newCacheRig(t)
+		r.put(1, 1)
+		r.idle(2500)
+		from := r.areas().Data.Offset
+		r.cache.cut(func(off int64) bool { return off >= from })
+		r.open()
+		r.takeover(1, r.epoch[1], []raid.HistRange{{From: 1, To: r.epoch[1], End: r.seq}}, r.seq)
+		r.idle(60_000)
+		r.put(600, 1)
+		r.idle(2500)
+		r.mustReport(1)
+		r.put(1, 1)
+		r.idle(2500)
+		r.mustReport(0)
+	},
 	"LONG_MISMATCH": func(t testing.TB) { // the chunk holds older blocks with the same checksums
 		r := newCacheRig(t)
 		r.sameSums = true

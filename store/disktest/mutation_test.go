@@ -67,6 +67,8 @@ func TestMutations(t *testing.T) {
 		{"C15c", holeBeforeLast},
 		{"RECENT_PAGES", lostCacheStories["RECENT_PAGES"]},
 		{"RECENT_BLOCKS", lostCacheStories["RECENT_BLOCKS"]},
+		{"BAD_AGAIN", lostCacheStories["BAD_AGAIN"]},
+		{"BAD_KEPT", lostCacheStories["BAD_KEPT"]},
 		{"LONG_LOST", lostCacheStories["LONG_LOST"]},
 		{"LOST_CHECKPOINTS", lostCacheStories["LOST_CHECKPOINTS"]},
 		{"LOST_APPENDIX", lostCacheStories["LOST_APPENDIX"]},
