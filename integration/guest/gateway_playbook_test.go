@@ -10,7 +10,7 @@ import (
 
 // ansibleSettings makes Ansible reach the guests as root. The node's commands run locally.
 const ansibleSettings = `export ANSIBLE_HOME=$PWD/ansible ANSIBLE_PIPELINING=1 ANSIBLE_REMOTE_USER=root \
-	ANSIBLE_TIMEOUT=120 ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3 \
+	ANSIBLE_TIMEOUT=120 ANSIBLE_PYTHON_INTERPRETER=/usr/bin/python3 ANSIBLE_SSH_CONTROL_PATH_DIR=$PWD/ansible \
 	ANSIBLE_SSH_COMMON_ARGS="-F $PWD/ssh/config -i $PWD/ssh/id_ed25519"
 `
 
