@@ -1,6 +1,7 @@
 package backup
 
 import (
+	"context"
 	"errors"
 	"slices"
 	"strings"
@@ -65,16 +66,8 @@ func withThreeBackups(t *testing.T) (f *fixture, runs []string) {
 }
 
 func TestADeletionThatIsRefusedOrInDoubtDeletesNothing(t *testing.T) {
-	errDown := errors.New("the server refuses")
-	failing := func(request, part string) func(*fixture, *Job, []string) {
-		return func(f *fixture, _ *Job, _ []string) {
-			f.memory.hook = func(r, name string) error {
-				if r == request && strings.Contains(name, part) {
-					return errDown
-				}
-				return nil
-			}
-		}
+	refusing := func(request, part string) func(*fixture, *Job, []string) {
+		return func(f *fixture, _ *Job, _ []string) { f.memory.hook = failing(request, part, errInjected) }
 	}
 	for name, c := range map[string]struct {
 		forget int
@@ -84,11 +77,16 @@ func TestADeletionThatIsRefusedOrInDoubtDeletesNothing(t *testing.T) {
 		"a restore reads":       {0, func(_ *fixture, job *Job, _ []string) { job.Pinned = true }},
 		"nothing is committed":  {0, func(_ *fixture, job *Job, _ []string) { job.Committed = "" }},
 		"another run has begun": {0, func(f *fixture, _ *Job, _ []string) { f.row.Number++ }},
-		"the listing fails":     {0, failing("list", "")},
-		"the upload fails":      {0, failing("put", "")},
-		"a deletion fails":      {0, failing("delete", "manifest")},
+		"the listing fails":     {0, refusing("list", "")},
+		"the upload fails":      {0, refusing("put", "")},
+		"a deletion fails":      {0, refusing("delete", "manifest")},
 		"a kept manifest is gone": {0, func(f *fixture, _ *Job, runs []string) {
 			delete(f.memory.data, testSeries+"/"+manifestName(runs[1]))
+		}},
+		"a manifest that repeats the newest backup": {0, func(f *fixture, job *Job, runs []string) {
+			_, err := f.Forget(t.Context(), *job, runs[:1])
+			must(t, err)
+			*job, runs[0] = f.job(), f.row.Committed
 		}},
 		"the origin of the newest manifest": {2, func(f *fixture, job *Job, runs []string) {
 			_, err := f.Forget(t.Context(), *job, runs[:1])
@@ -142,4 +140,128 @@ func TestALockedBackupKeepsItsData(t *testing.T) {
 	f.memory.locks[testSeries+"/"+manifestName(runs[0])] = time.Now().Add(day)
 	wantError(t, f.DeleteSeries(t.Context(), testSeries), ErrLocked)
 	f.restoreAll(1)
+}
+
+// afterCommit makes a job call f between its commit and its sweep.
+func afterCommit(job Job, f func()) Job {
+	commit := job.Commit
+	job.Commit = func(ctx context.Context, r *Result) error {
+		defer f()
+		return commit(ctx, r)
+	}
+	return job
+}
+
+// failing returns a hook that fails one kind of request for the names that contain part.
+func failing(request, part string, err error) func(string, string) error {
+	return func(r, name string) error {
+		if r == request && strings.Contains(name, part) {
+			return err
+		}
+		return nil
+	}
+}
+
+func TestASweepThatMeetsTroubleSaysSoAndKeepsTheData(t *testing.T) {
+	for name, c := range map[string]struct {
+		trouble func(f *fixture)
+		want    error
+	}{
+		"the listing fails": {func(f *fixture) { f.memory.hook = failing("list", "", errInjected) }, errInjected},
+		"a part stays":      {func(f *fixture) { f.memory.hook = failing("delete", "part", errInjected) }, errInjected},
+		"a part is locked":  {func(f *fixture) { f.memory.hook = failing("delete", "part", ErrLocked) }, ErrLocked},
+		"another cluster writes": {func(f *fixture) {
+			f.memory.data[testSeries+"/"+manifestName(newRun(2))] = []byte{1}
+		}, ErrDiverged},
+	} {
+		f, runs := withThreeBackups(t)
+		parts := f.memory.names("part")
+		result, err := f.Forget(t.Context(), afterCommit(f.job(), func() { c.trouble(f) }), runs[:1])
+		must(t, err)
+		if left := f.memory.names("part"); !errors.Is(result.SweepError, c.want) || !slices.Equal(left, parts) {
+			t.Errorf("%s: the sweep ends with %v and leaves %v", name, result.SweepError, left)
+		}
+	}
+}
+
+// An expired backup can still be restored, or be revived by a corrected schedule.
+func TestOnlyAnExpiredBackupWhoseManifestIsGoneLosesItsDataEarly(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage func(objects map[string][]byte, manifest string)
+		stays  bool
+	}{
+		"intact":     {func(map[string][]byte, string) {}, true},
+		"unreadable": {func(objects map[string][]byte, manifest string) { objects[manifest][40] ^= 1 }, true},
+		"gone":       {func(objects map[string][]byte, manifest string) { delete(objects, manifest) }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				f, runs := withThreeBackups(t)
+				f.row.Keep = Keep{Monthly: 1}
+				f.snapshot()
+				_, err := f.Run(t.Context(), afterCommit(f.job(), func() {
+					c.damage(f.memory.data, testSeries+"/"+manifestName(runs[1]))
+				}))
+				must(t, err)
+				if left := f.memory.names(runs[1] + "/part"); (len(left) > 0) != c.stays {
+					t.Errorf("its parts are %v", left)
+				}
+			})
+		})
+	}
+}
+
+func TestReclaimingDeletesTheUploadsThatNoRunCanResume(t *testing.T) {
+	for name, c := range map[string]struct {
+		pending uint64 // the failed run is the fourth
+		hook    func(request, name string) error
+		want    error
+		stay    bool
+	}{
+		"their snapshot is gone": {5, nil, nil, false},
+		"their snapshot remains": {4, nil, nil, true},
+		"they are locked":        {5, failing("delete", "", ErrLocked), nil, true},
+		"the deletion fails":     {5, failing("delete", "", errInjected), errInjected, true},
+		"the listing fails":      {5, failing("list", "", errInjected), errInjected, true},
+	} {
+		f, _ := withThreeBackups(t)
+		f.write(0, 8)
+		f.snapshot()
+		f.memory.hook = failing("put", "manifest", errInjected)
+		_, err := f.Run(t.Context(), f.job())
+		wantError(t, err, errInjected)
+		f.memory.hook = c.hook
+		_, err = f.Reclaim(t.Context(), f.job(), c.pending)
+		if parts := len(f.memory.names("part")); !errors.Is(err, c.want) || (parts == 4) != c.stay {
+			t.Errorf("%s: %v, and %d parts are left", name, err, parts)
+		}
+		f.memory.hook = nil
+		f.restoreAll(3)
+	}
+}
+
+func TestASeriesIsDeletedAsFarAsPossible(t *testing.T) {
+	for name, c := range map[string]struct {
+		state func(f *fixture, manifest string)
+		want  error
+		parts int
+	}{
+		"all of it": {func(*fixture, string) {}, nil, 0},
+		"the listing fails": {func(f *fixture, _ string) { f.memory.hook = failing("list", "", errInjected) },
+			errInjected, 3},
+		"a locked manifest is damaged": {func(f *fixture, manifest string) {
+			f.memory.locks[manifest] = time.Now().Add(day)
+			f.memory.data[manifest][40] ^= 1
+		}, ErrLocked, 0},
+		"one part is locked": {func(f *fixture, _ string) {
+			f.memory.locks[f.memory.names("part")[0]] = time.Now().Add(day)
+		}, ErrLocked, 1},
+	} {
+		f, runs := withThreeBackups(t)
+		c.state(f, testSeries+"/"+manifestName(runs[0]))
+		err := f.DeleteSeries(t.Context(), testSeries)
+		if parts := f.memory.names("part"); !errors.Is(err, c.want) || len(parts) != c.parts {
+			t.Errorf("%s: %v, and %v are left", name, err, parts)
+		}
+	}
 }
