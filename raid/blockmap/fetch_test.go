@@ -187,3 +187,22 @@ func TestWhatACancellationEnds(t *testing.T) {
 	expect(t, "dependent, after the last step", c.must(c.m.Clone.CancelFlatten).More, false)
 	c.expectBlock(0, 0, 1)
 }
+
+// With a disk away, the block may be readable again later, and its data blocks need not leak.
+func TestDiscardingCopiesSkipsAnUnreadableLeafOnlyIfNoDiskIsAway(t *testing.T) {
+	for name, c := range map[string]struct{ whole, ends bool }{"all disks": {true, true}, "one is away": {}} {
+		clone := newCloned(t, 1000, map[uint64]byte{0: 1, 600: 2})
+		clone.must(clone.m.Clone.Flatten)
+		clone.owner.lost = map[uint64]bool{clone.leafOf(clone.m.head.clone.base): true}
+		clone.must(clone.m.Clone.CancelFlatten)
+		clone.restart()
+		clone.run((*Keeper).List)
+		for range 10 {
+			clone.m.Snapshots.Step(c.whole)
+			clone.settle()
+		}
+		expect(t, name+": the copies are discarded", !clone.m.head.clone.cancelled(), c.ends)
+		expect(t, name+": blocks have leaked", clone.m.head.missed > 0, c.ends)
+		clone.expectBlock(0, 0, 1)
+	}
+}

@@ -325,3 +325,59 @@ func TestARecordWithoutBlocksOrDepthIsRefused(t *testing.T) {
 		expect(t, name+" is accepted", new(moveRecord).decode(b, gib), false)
 	}
 }
+
+// newSpiltWide returns a volume that has to vacate one block of data in each of its first leaves,
+// and has just been loaded. Its map stays.
+func newSpiltWide(t testing.TB, leaves uint64) (s *straight, leafPlaces []uint64) {
+	c := thin
+	c.Parts = []uint64{fullShape.pageBits, 2 * fullShape.pageBits}
+	s = newStraight(t, c)
+	for leaf := range leaves {
+		s.mustWrite(leaf*leafBlocks+9, filled(9))
+		s.mustWrite(leaf*leafBlocks+9, filled(0))
+		leafPlaces = append(leafPlaces, s.pathTo(leaf * leafBlocks)[levelsMax-1])
+	}
+	s.m.head.next = cursorAt(1, 0)
+	for leaf := range leaves {
+		s.mustWrite(leaf*leafBlocks+9, filled(1))
+	}
+	s.restart()
+	s.m.Confine(1)
+	return s, leafPlaces
+}
+
+func TestASweepReadsALimitedNumberOfLeavesAtOnce(t *testing.T) {
+	s, _ := newSpiltWide(t, 3*sweepLoads)
+	most := 0
+	s.onTurn = func(fx *Effects) { most = max(most, len(fx.Requests)) }
+	s.vacateStep()
+	if most < sweepLoads/2 || most > sweepLoads+1 {
+		t.Errorf("%d requests at once", most)
+	}
+}
+
+func TestASweepReportsAnUnreadableLeafAndPassesIt(t *testing.T) {
+	s, leaves := newSpiltWide(t, 3)
+	s.owner.lost = map[uint64]bool{leaves[1]: true}
+	var skipped error
+	for range 10 {
+		r := s.vacateStep()
+		skipped = cmp.Or(skipped, r.Skipped)
+		expect(t, "the part is empty", r.Empty, false)
+	}
+	expect(t, "the obstacle", skipped, ErrLost)
+	s.owner.lost = nil
+	s.restart()
+	for leaf, page := range []int{0, 1, 0} {
+		s.expectBlock(0, uint64(leaf)*leafBlocks+9, 1)
+		expect(t, "the page", s.m.space.segmentOf(s.placeOf(uint64(leaf)*leafBlocks+9)).page, page)
+	}
+}
+
+func TestASweepWhoseHeadIsUnwritableSaysSoAndLosesNothing(t *testing.T) {
+	s, _ := newSpiltWide(t, 1)
+	s.owner.bad = map[uint64]bool{thin.Home: true}
+	expect(t, "the step whose commit fails", s.vacateStep().Err, ErrBusy)
+	expect(t, "the next step", s.vacateStep().Err, ErrUnwritable)
+	s.expectBlock(0, 9, 1)
+}

@@ -254,3 +254,108 @@ func TestACombinedWriteKeepsItsIdentity(t *testing.T) {
 		t.Errorf("the journal gets the further headers %v", io.Combined)
 	}
 }
+
+// places returns where the live volume stores some blocks.
+func (s *straight) places(from, to uint64) (list []uint64) {
+	for l := from; l < to; l++ {
+		list = append(list, s.placeOf(l))
+	}
+	return list
+}
+
+func TestWhichOverwritesRelocateTheirBlocks(t *testing.T) {
+	scattered := func() *straight { return newStraight(t, thin).scatter() }
+	thick := func() *straight { return newStraight(t, hundred).scatter() }
+	inOrder := func() *straight {
+		s := newStraight(t, thin)
+		s.stream(0, 512, 1)
+		return s
+	}
+	stream := func(s *straight) { s.stream(0, 256, 2) }
+	for name, c := range map[string]struct {
+		volume    func() *straight
+		overwrite func(*straight)
+		relocates bool
+	}{
+		"a stream over scattered blocks": {scattered, stream, true},
+		"a stream over ordered ones":     {inOrder, stream, false},
+		"a stream over home blocks":      {thick, stream, false},
+		"a stream before holes": {func() *straight {
+			s := inOrder()
+			for l := uint64(300); l < 500; l += 2 {
+				s.mustWrite(l, filled(0))
+			}
+			return s
+		}, stream, false},
+		"scattered writes": {scattered, func(s *straight) { s.scatter() }, false},
+		"a stream of half blocks": {scattered, func(s *straight) {
+			for sector := uint64(0); sector < 256*perBlock; sector += perBlock / 2 {
+				s.write(sector, filled(2)[:raid.BlockBytes/2])
+			}
+		}, false},
+	} {
+		s := c.volume()
+		s.m.ops.streams = writeStreams{}
+		where := func(l uint64) uint64 { stored, _, _ := s.m.resolve(s.m.head.root, l); return stored.place }
+		before, changed := where(200), s.m.head.sweep.Changed
+		c.overwrite(s)
+		expect(t, name, where(200) != before, c.relocates)
+		expect(t, name+": the estimate of fragmentation ages", s.m.head.sweep.Changed > changed && !c.relocates, false)
+	}
+}
+
+func TestAStreamOfZerosFreesScatteredBlocksAndTakesNone(t *testing.T) {
+	s := newStraight(t, thin).scatter()
+	free := s.m.alloc.free()
+	s.stream(0, 256, 0)
+	expect(t, "freed blocks", s.m.alloc.free()-free, 256)
+}
+
+func TestOnlySequentialWritesKeepTheMapApartFromTheirData(t *testing.T) {
+	const region = 4 * raid.BlocksPerRegion
+	for name, c := range map[string]struct {
+		step  uint64
+		apart bool
+	}{"a stream": {1, true}, "scattered writes": {leafBlocks, false}} {
+		s := newStraight(t, thin)
+		for l := uint64(0); l <= 3*leafBlocks; l += c.step {
+			s.begins(l, 1)
+			if l%64 == 0 {
+				s.settle()
+			}
+		}
+		path := s.pathTo(3 * leafBlocks)
+		leaf, data := path[levelsMax-1], path[levelsMax]
+		expect(t, name, leaf/region != data/region, c.apart)
+	}
+}
+
+func TestOnlyALongStreamLeavesAGapToAlignItsStripes(t *testing.T) {
+	const stripe = 4 * 16
+	for name, c := range map[string]struct {
+		from    uint64
+		aligned bool
+	}{"at its start": {4 * stripe, false}, "later": {alignAfter + 4*stripe, true}} {
+		s := newStraight(t, thin)
+		for l := uint64(7); l < alignAfter+6*stripe; l += stripe {
+			s.stream(l, l+stripe, 1)
+		}
+		places := s.places(c.from, c.from+stripe)
+		expect(t, name, slices.Min(places)/stripe == slices.Max(places)/stripe, c.aligned)
+	}
+}
+
+func TestASmallWritePrefersTheSegmentWithMostOfItsNeighbours(t *testing.T) {
+	s := newStraight(t, thin)
+	s.stream(0, 128, 1)
+	s.m.head.next = cursorAt(3, 0)
+	s.stream(128, 512, 1)
+	s.m.head.next = cursorAt(5, 0)
+	s.create("a")
+	s.m.ops.streams = writeStreams{}
+	s.mustWrite(100, filled(2))
+	expect(t, "the page of a small write", s.m.space.segmentOf(s.placeOf(100)).page, 3)
+	s.m.head.next, s.m.ops.streams = cursorAt(5, 0), writeStreams{}
+	s.write(20*perBlock, bytes.Repeat(filled(2), 2*smallWriteBlocks))
+	expect(t, "the page of a longer one", s.m.space.segmentOf(s.placeOf(20)).page, 5)
+}

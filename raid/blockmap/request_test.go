@@ -368,3 +368,74 @@ func TestTheCacheKeepsItsLimitAndWhatIsInUse(t *testing.T) {
 	s.m.forget()
 	expect(t, "spare buffers", len(s.m.cache.free), cacheMin)
 }
+
+func TestZerosOverASnapshotsBlockTakeNoSpaceForData(t *testing.T) {
+	s := newStraight(t, hundred)
+	s.stream(0, 2, 1)
+	a := s.create("a")
+	s.mustWrite(1, filled(2))
+	free := s.m.Space().Free
+	s.mustWrite(0, filled(0))
+	expect(t, "free blocks", s.m.Space().Free, free)
+	s.expectBlock(0, 0, 0)
+	s.expectBlock(a, 0, 1)
+}
+
+func TestWhatAReadAsksOfTheDisks(t *testing.T) {
+	for name, c := range map[string]struct {
+		config        Config
+		pieces, bytes int
+	}{
+		"consecutive blocks are one piece": {hundred, 0, 4 * raid.BlockBytes},
+		"holes cost a sector of the map":   {thin, 2, raid.BlockBytes + raid.SectorBytes},
+	} {
+		s := newStraight(t, c.config)
+		s.mustWrite(0, filled(1))
+		s.m.Read(&raid.IO{Bytes: 4 * raid.BlockBytes}, 0)
+		io := s.requests()[0].IO
+		expect(t, name, [2]int{len(io.Pieces), io.Bytes}, [2]int{c.pieces, c.bytes})
+	}
+}
+
+// newWide returns a volume with a block in each of its first leaves, which has just been loaded.
+func newWide(t testing.TB, leaves uint64) *straight {
+	s := newStraight(t, thin)
+	for leaf := range leaves {
+		s.mustWrite(leaf*leafBlocks, filled(1))
+	}
+	s.restart()
+	return s
+}
+
+func TestOnlyAStreamLoadsTheLeavesAhead(t *testing.T) {
+	for name, c := range map[string]struct {
+		blocks uint64
+		loads  bool
+	}{"a stream": {128, true}, "a few writes": {8, false}} {
+		s := newWide(t, leavesAhead+2)
+		for l := range c.blocks {
+			s.mustWrite(l, filled(2))
+		}
+		s.beginsRead(0, leavesAhead*leafBlocks)
+		expect(t, name, s.m.Waiting() == 0, c.loads)
+		s.settle()
+		s.beginsRead(0, (leavesAhead+1)*leafBlocks)
+		expect(t, name+": reads that wait for a distant leaf", s.m.Waiting(), 1)
+	}
+}
+
+func TestABlockOfTheMapIsReadOnceForAllWhoWait(t *testing.T) {
+	for name, c := range map[string]struct {
+		lost bool
+		want raid.DoneKind
+	}{"a leaf": {false, raid.DoneRead}, "an unreadable leaf": {true, raid.DoneUnreadable}} {
+		s := newVolumeWithA(t)
+		leaf := s.pathTo(0)[levelsMax-1]
+		s.owner.lost = map[uint64]bool{leaf: c.lost}
+		s.restart()
+		first, second := s.beginsRead(0, 0), s.beginsRead(0, 0)
+		reads := slices.DeleteFunc(s.requests(), func(r Request) bool { return r.IO.Offset != leaf*raid.BlockBytes })
+		expect(t, name+": reads", len(reads), 1)
+		expect(t, name, [2]raid.DoneKind{s.done[first].Kind, s.done[second].Kind}, [2]raid.DoneKind{c.want, c.want})
+	}
+}

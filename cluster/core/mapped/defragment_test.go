@@ -5,6 +5,7 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid/blockmap"
 )
 
 // fragment leaves every twelfth block of the first leaf. The gaps are too wide for one disk read.
@@ -180,4 +181,15 @@ func TestAnAutomaticRunPausesAfterTheLastOne(t *testing.T) {
 	expect(t, "fragmented again soon", v.fragment().defragmenting().Percent, 100)
 	v.skip(defragmentRestNs)
 	expect(t, "later", v.defragmenting().Percent, 0)
+}
+
+func TestWhichFailedStepsAreAnObstacleToDefragmenting(t *testing.T) {
+	for err, obstacle := range map[error]bool{blockmap.ErrUnwritable: true, blockmap.ErrBusy: false,
+		blockmap.ErrFull: false} {
+		v := newVolume(t).fragment()
+		v.must(request{Op: wire.SnapshotDefragment})
+		v.run(second)
+		v.defragmented(blockmap.Result{Err: err})
+		expect(t, err.Error(), v.defragmentReport().Obstacle != "", obstacle)
+	}
 }

@@ -219,3 +219,16 @@ func TestALongSweepYieldsItsTurn(t *testing.T) {
 		expect(t, name, first.Conf.ShrinkStage() == membership.ShrinkLeaving, c.yields)
 	}
 }
+
+func TestTheNextVolumeGetsAWholeTurn(t *testing.T) {
+	r := newRig(t)
+	first, next, last := r.create(true).spill(), r.create(true).spill(), r.create(true).spill()
+	first.diskStuck, next.diskStuck, last.diskStuck = true, true, true
+	r.nowNs += spareMs * ms
+	r.run(sweepTurnNs * 3 / 2)
+	first.Stop()
+	r.run(turnNs)
+	next.diskStuck = false
+	r.run(5 * turnNs)
+	expect(t, "it has moved its blocks", next.Conf.ShrinkStage() != membership.ShrinkLeaving, true)
+}
