@@ -25,10 +25,11 @@ const (
 	// Like a volume, the loop device has no cache.
 	addLoopDevice = `truncate --size 128M /root/lun1; modprobe loop; losetup --direct-io=on /dev/loop0 /root/lun1
 		echo write through > /sys/block/loop0/queue/write_cache`
-	// racyTest has a random outcome on any storage: LIO confirms a logout before it has released
-	// the session's SCSI-2 reservation.
-	racyTest = "Reserve6.Logout"
 )
+
+// racyTests have random outcomes on any storage: LIO confirms a logout before it has released the
+// session's SCSI-2 reservation, which the next test may then find.
+var racyTests = []string{"Reserve6.Logout", "Reserve6.ITNexusLoss"}
 
 // TestSCSIThroughGateways compares a LUN on Clade with one on a local file. LIO fails some tests
 // on any storage, and iscsi-test-cu counts a skipped test as passed. LIO's two backstores have
@@ -60,9 +61,11 @@ func TestSCSIThroughGateways(t *testing.T) {
 func (g *gatewaySite) compareLUNs(backstore string, cladeLUN, fileLUN int) {
 	t := g.t
 	onClade, onFile := g.runSCSITests(cladeLUN, allSuites), g.runSCSITests(fileLUN, allSuites)
-	for try := 0; try < 30 && onClade[racyTest] < onFile[racyTest]; try++ {
-		maps.Copy(onClade, g.runSCSITests(cladeLUN, "ALL."+racyTest))
-		maps.Copy(onFile, g.runSCSITests(fileLUN, "ALL."+racyTest))
+	for _, name := range racyTests {
+		for try := 0; try < 30 && onClade[name] < onFile[name]; try++ {
+			maps.Copy(onClade, g.runSCSITests(cladeLUN, "ALL."+name))
+			maps.Copy(onFile, g.runSCSITests(fileLUN, "ALL."+name))
+		}
 	}
 	counts := map[string]int{}
 	for _, name := range slices.Sorted(maps.Keys(onFile)) {
