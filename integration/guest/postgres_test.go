@@ -22,8 +22,8 @@ const (
 
 	// postgresLoad commits one row at a time. psql prints a row's number only after its commit.
 	postgresLoad = `pg psql -qc 'CREATE TABLE commits (n int PRIMARY KEY, padding text)' || exit 1
-		seq 1000000 | sed "s/.*/INSERT INTO commits VALUES (&, repeat('x', 1000)) RETURNING n;/" |
-			pg psql -qAt -v ON_ERROR_STOP=1 >/tmp/committed 2>/tmp/errors &`
+		(seq 1000000 | sed "s/.*/INSERT INTO commits VALUES (&, repeat('x', 1000)) RETURNING n;/" |
+			pg psql -qAt -v ON_ERROR_STOP=1) </dev/null >/tmp/committed 2>/tmp/errors &`
 )
 
 // PostgreSQL shares 24 disks with 95 lightly written volumes. Its volume fails over twice, and then
