@@ -38,6 +38,7 @@ func TestPostgreSQLKeepsEveryCommitBesideLightVolumes(t *testing.T) {
 	for slot := 2; slot < 2+lightVolumes; slot++ {
 		s.clade(fmt.Sprintf("volume create --slot %d --size 32MiB --extent 4MiB --layout 2+1 --no-wait", slot))
 	}
+	s.lab.Spec.Slots += lightVolumes // a healthy lab has exactly that many
 	db := s.install("postgresql")
 	db.on()
 	db.sh(postgresMount + found("e7.1") + postgresEnv + `mkfs.ext4 -q /dev/etherd/e7.1 &&
