@@ -47,7 +47,7 @@ func lastCutKind(r random) cutKinds { return pick(r, cutExcess, cutExcess, cutLa
 func (w *world) mayLoseWrites() {
 	r := newRandom(w.shape.seed, lastCutConcern)
 	kind := lastCutKind(r)
-	if kind&^w.inject.without == 0 || w.inject.without&cutData != 0 {
+	if kind&^w.inject.without == 0 || w.inject.without&cutData != 0 || len(w.newestState().Volumes) == 0 {
 		return
 	}
 	w.history.judge()
