@@ -16,8 +16,10 @@ import (
 )
 
 const (
-	postgresMount = "modprobe aoe; systemctl stop postgresql; mkdir -p /srv/db"
-	postgresEnv   = `cd /; pg() { runuser -u postgres -- env PGDATA=/srv/db/pg PGPORT=5433 \
+	// The driver may crash if it hears of a volume while it loads (docs/dev/initiators.md).
+	postgresMount = `modprobe aoe aoe_iflist=none; printf eth0 > /sys/module/aoe/parameters/aoe_iflist
+		systemctl stop postgresql; mkdir -p /srv/db`
+	postgresEnv = `cd /; pg() { runuser -u postgres -- env PGDATA=/srv/db/pg PGPORT=5433 \
 		PATH="$(echo /usr/lib/postgresql/*/bin):$PATH" "$@"; }; `
 
 	// postgresLoad commits one row at a time. psql prints a row's number only after its commit.
