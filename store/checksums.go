@@ -91,9 +91,6 @@ func (c *checksums) note(puts []put) {
 	for i := range puts {
 		q := &puts[i]
 		c.unsynced += len(q.data)
-		if len(c.badBlocks) > 0 && q.sum == raid.ChecksumOf(q.data) {
-			c.clearBad(q.id, q.block)
-		}
 		c.setSum(q.chunk, q.id, q.block, q.sum, q.data, q.rseq)
 	}
 }
@@ -114,6 +111,9 @@ func (c *checksums) setSum(chunk uint64, id pageID, block, sum uint32, data []by
 	p := c.changing(chunk, id)
 	if p.bad {
 		c.distrust(p)
+	}
+	if c.isBad(id, block) && sum == raid.ChecksumOf(data) {
+		c.clearBad(id, block)
 	}
 	if !p.dirty {
 		c.vols.pacing.replay.countPage(c.nowNs - p.changedNs)

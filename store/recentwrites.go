@@ -20,7 +20,7 @@ import (
 // clock, which stands still during a call.
 const cacheNs = 6_000_000_000
 
-// repairNs is how long the list keeps its entries while bad blocks await their repair. The power
+// repairNs is how long the list keeps the regions whose bad blocks await their repair. The power
 // may fail again before enough nodes have started, and only the list leads Open to those blocks.
 const repairNs = 600_000_000_000
 
@@ -183,21 +183,34 @@ func (l *recentPages) started(nowNs int64) {
 
 // listForCheckpoint returns the list, within a limit in bytes.
 func (c *checksums) listForCheckpoint(limit int) []byte {
-	if len(c.badBlocks) > 0 {
-		return c.recent.since(c.nowNs-repairNs, limit)
-	}
-	return c.recent.since(c.nowNs-cacheNs, limit)
+	c.recent.expire(c.nowNs-repairNs, nil)
+	c.recent.expire(c.nowNs-cacheNs, c.badChunks())
+	return c.recent.newest(limit)
 }
 
-// since forgets earlier entries, and the oldest ones beyond a limit in bytes. It returns the rest.
-func (l *recentPages) since(oldestNs int64, limit int) []byte {
-	segments, bytes := 0, 0
-	for _, s := range l.segments {
-		if s.atNs >= oldestNs && len(l.encoded)-bytes <= limit {
-			break
+// expire forgets the entries from before a time, except those of some chunks.
+func (l *recentPages) expire(oldestNs int64, except map[uint64]bool) {
+	kept, passed := 0, 0 // bytes
+	for i := 0; i < len(l.segments) && l.segments[i].atNs < oldestNs; i++ {
+		s := &l.segments[i]
+		r := view{b: l.encoded[passed : passed+s.bytes]}
+		passed, s.bytes = passed+s.bytes, 0
+		for len(except) > 0 && len(r.b) > 0 && !r.bad {
+			if rest := r.b; except[r.pageChange().chunk] {
+				s.bytes += copy(l.encoded[kept+s.bytes:], rest[:len(rest)-len(r.b)])
+			}
 		}
-		segments++
-		bytes += s.bytes
+		kept += s.bytes
+	}
+	l.encoded = slices.Delete(l.encoded, kept, passed)
+	l.segments = slices.DeleteFunc(l.segments, func(s recentSegment) bool { return s.bytes == 0 })
+}
+
+// newest forgets the oldest entries beyond a limit in bytes, and returns the rest.
+func (l *recentPages) newest(limit int) []byte {
+	segments, bytes := 0, 0
+	for ; segments < len(l.segments) && len(l.encoded)-bytes > limit; segments++ {
+		bytes += l.segments[segments].bytes
 	}
 	l.segments = slices.Delete(l.segments, 0, segments)
 	l.encoded = slices.Delete(l.encoded, 0, bytes)

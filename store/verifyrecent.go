@@ -251,6 +251,21 @@ func (c *checksums) isBad(id pageID, block uint32) bool {
 	return blocks != nil && blocks.has(block)
 }
 
+// badChunks returns the chunks of existing shards that have bad blocks.
+func (c *checksums) badChunks() map[uint64]bool {
+	chunks := map[uint64]bool{}
+	for id := range c.badBlocks {
+		v := c.vols.find(id.vol)
+		if v == nil {
+			continue
+		}
+		if chunk, _, ok := v.chunkOf(blockID{id.gen, id.extent, id.region * raid.BlocksPerRegion}); ok {
+			chunks[chunk] = true
+		}
+	}
+	return chunks
+}
+
 func (c *checksums) markBad(id pageID, block uint32) {
 	if c.badBlocks == nil {
 		c.badBlocks = map[pageID]*blockBits{}
