@@ -67,6 +67,7 @@ type mendItem struct {
 	owned bool   // and no snapshot shares the tree block that holds it
 	above uint64 // the tree block that holds it, unless it is a root
 
+	base      bool      // it is in a clone's base tree
 	childless *Snapshot // the snapshot whose tree it is in, if that has no successor
 }
 
@@ -118,18 +119,21 @@ func (m *Map) mend() {
 
 func (m *Map) startMend(shared map[uint64]bool) {
 	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, unreadable: map[uint64]bool{},
-		shared: shared, pending: []mendItem{{e: m.head.clone.base}}}
+		shared: shared, pending: []mendItem{{e: m.head.clone.base, base: true}}}
+	// The walk begins with the last root. Childless snapshots come second, because checkChildless
+	// sees only those tree blocks that no earlier tree has visited.
+	var childless []mendItem
+	w := &m.Snapshots.mender
 	for _, s := range m.Snapshots.table {
-		if s.Gen == 0 || s.Gen == m.head.deleting { // that tree names blocks that were freed
-			continue
+		switch {
+		case s.Gen == 0 || s.Gen == m.head.deleting: // that tree names blocks that were freed
+		case m.Snapshots.successors(&s) == 0:
+			childless = append(childless, mendItem{e: s.root, childless: &s})
+		default:
+			w.pending = append(w.pending, mendItem{e: s.root})
 		}
-		root := mendItem{e: s.root}
-		if m.Snapshots.successors(&s) == 0 {
-			root.childless = &s
-		}
-		m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, root)
 	}
-	m.Snapshots.mender.pending = append(m.Snapshots.mender.pending, mendItem{e: m.head.root, live: true})
+	w.pending = append(append(w.pending, childless...), mendItem{e: m.head.root, live: true})
 }
 
 // mendNext visits one entry. It returns false if a block has to be read first.
@@ -145,7 +149,7 @@ func (m *Map) mendNext() bool {
 	if named && isData && item.owned && w.named == nil && w.shared[place] {
 		return m.loseEntry(&w.pending[len(w.pending)-1])
 	}
-	if named && m.plausible(item.e) && !w.visited[place] {
+	if named && m.plausible(item) && !w.visited[place] {
 		if !m.markAllocated(place) {
 			return false
 		}
@@ -163,7 +167,9 @@ func (m *Map) mendNext() bool {
 			}
 			w.visited[place] = true
 		}
-		m.head.gen = max(m.head.gen, item.e.gen())
+		if !item.base {
+			m.head.gen = max(m.head.gen, item.e.gen())
+		}
 	}
 	if item.live && item.e.lost() {
 		w.lost++
@@ -288,16 +294,19 @@ func (m *Map) childrenOf(parent mendItem, b *block) (children []mendItem) {
 	for i := range uint64(1) << m.shape.fanBits {
 		l := parent.l + i<<m.shape.bits(parent.depth+1)
 		children = append(children, mendItem{e: b.entry(i), depth: parent.depth + 1, l: l, live: parent.live,
-			owned: owned, above: b.place, childless: parent.childless})
+			owned: owned, above: b.place, base: parent.base, childless: parent.childless})
 	}
-	if slices.ContainsFunc(children, func(child mendItem) bool { return !m.plausible(child.e) }) {
+	if slices.ContainsFunc(children, func(child mendItem) bool { return !m.plausible(child) }) {
 		return nil
 	}
 	return children
 }
 
-func (m *Map) plausible(e entry) bool {
-	place, placed := e.place()
+func (m *Map) plausible(item mendItem) bool {
+	place, placed := item.e.place()
 	inPool := !placed || (m.cfg.contains(place) && m.space.allocatable(place))
-	return inPool && e.gen() <= m.head.gen+lostGenerationsMax
+	if item.base && placed {
+		return inPool && item.e.gen() == baseGen
+	}
+	return inPool && item.e.gen() <= m.head.gen+lostGenerationsMax
 }

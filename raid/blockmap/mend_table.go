@@ -20,12 +20,12 @@ func (m *Map) mendTable() {
 	}
 	for i := range k.table {
 		if s := &k.table[i]; k.lacks(s.Parent) {
-			s.Parent = k.newestBefore(s.Gen)
+			s.Parent = k.replacementFor(s.Parent)
 			k.tabled(i)
 		}
 	}
 	if k.lacks(m.head.parent) {
-		m.head.parent = k.newestBefore(m.head.gen)
+		m.head.parent = k.replacementFor(m.head.parent)
 	}
 	recounts := m.head.mended == 0 && m.head.lost.ever // see setLiveTree
 	if !recounts {
@@ -36,13 +36,18 @@ func (m *Map) mendTable() {
 // lacks reports whether gen refers to a snapshot that is not in the table.
 func (k *Keeper) lacks(gen uint32) bool { return gen != 0 && k.slot(gen) < 0 }
 
-func (k *Keeper) newestBefore(gen uint32) (newest uint32) {
+// replacementFor returns the probable parent of a snapshot that the table lacks. The snapshot that
+// a rollback has left behind is on another branch.
+func (k *Keeper) replacementFor(gen uint32) (parent uint32) {
+	if h := &k.m.head; gen == h.deleting && !k.lacks(h.below) {
+		return h.below
+	}
 	for i := range k.table {
-		if other := k.table[i].Gen; other < gen {
-			newest = max(newest, other)
+		if s := &k.table[i]; s.Gen < gen && s.Flags&Undo == 0 {
+			parent = max(parent, s.Gen)
 		}
 	}
-	return newest
+	return parent
 }
 
 // endDeletions removes the snapshots that the head or the table shows as being deleted.

@@ -111,3 +111,39 @@ func TestAMendKeepsTheSnapshotOfARollback(t *testing.T) {
 		t.Fatal(why)
 	}
 }
+
+// The table loses snapshot b. Its parent is a, although the snapshot of the rollback is newer.
+func TestAMendKeepsTheLiveVolumeOnItsBranch(t *testing.T) {
+	s := newStraight(t, thin)
+	s.write(0, filled(1))
+	a := s.create("a")
+	s.write(0, filled(2))
+	s.ask(func(t uint64) { s.m.Snapshots.Rollback(t, a, Snapshot{Name: "undo", ID: [16]byte{99}}) })
+	older := s.versions(thin.Home + 1)
+	s.create("b")
+	s.salvage(older)
+	if why := s.has(0, 1); why != "" || s.m.head.parent != a {
+		t.Fatalf("the parent is %d, want %d. %s", s.m.head.parent, a, why)
+	}
+}
+
+// Snapshot c shares its whole tree with b, and comes later in the table. The live volume has a leaf
+// of its own, which names one of their blocks.
+func TestAMendFindsALostDeletionInASharedLeaf(t *testing.T) {
+	s := newStraight(t, thin)
+	for i := range perTable - 1 {
+		s.create(fmt.Sprint("older", i))
+	}
+	s.write(0, filled(1))
+	b := s.create("b")
+	s.create("c")
+	s.write(perBlock, filled(2))
+	older := s.versions(thin.Home + 1)
+	s.ask(func(t uint64) { s.m.Snapshots.Delete(t, b) })
+	(&lostDeletion{straight: s}).finishDeletions()
+	s.salvage(older)
+	isB := func(x Snapshot) bool { return x.Gen == b }
+	if list := s.ask(s.m.Snapshots.List).Snapshots; len(list) != perTable || slices.ContainsFunc(list, isB) {
+		t.Fatalf("the snapshots are %+v", list)
+	}
+}

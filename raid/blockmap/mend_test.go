@@ -3,6 +3,7 @@ package blockmap
 import (
 	"bytes"
 	"fmt"
+	"maps"
 	"slices"
 	"testing"
 
@@ -151,6 +152,22 @@ func init() {
 			return "a later write has taken the block"
 		}
 		return s.has(0, 1)
+	}
+	// The bitmap has lost a flatten, whose copies only the base tree names.
+	stories["MEND_BASE"] = func(t testing.TB) string {
+		c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
+		c.write(perBlock, filled(2))
+		config := c.m.cfg
+		older := c.versions(c.m.space.bitmapOf(0))
+		c.flatten()
+		maps.Copy(c.owner.disk, older)
+		config.Salvages = 1
+		c.m, c.owner.era = New(config), 0
+		why := c.has(0, 1)
+		if copied, _ := c.m.Clone.locate(0); !c.m.mayBeInUse(copied.place) {
+			return "the copy is free"
+		}
+		return why
 	}
 	// The first write after a snapshot copies the path to its block, and one of the copies is lost.
 	stories["MEND_TREE"] = func(t testing.TB) (why string) {
