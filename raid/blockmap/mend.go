@@ -22,8 +22,8 @@ import (
 //     (MEND_TWICE).
 //
 // Other unreadable tree blocks are skipped, with all blocks below them. The head counts the logical
-// blocks that the live tree has lost. If both the head and the table have lost all of a deletion,
-// its snapshot may name blocks that were reused; that is not detected.
+// blocks that the live tree has lost. Some lost deletions of snapshots are not detected; see
+// docs/dev/power-cuts.md.
 
 const (
 	mendEntriesMax     = 1 << 14 // per turn
