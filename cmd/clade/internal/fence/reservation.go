@@ -219,13 +219,18 @@ func (b *reservationBackend) exclude(ctx context.Context, host string) error {
 		return err
 	}
 	return b.each(func(v *reservedVolume) error {
-		if err := v.exclude(ctx, host, names); err != nil {
+		if err := v.exclude(ctx, host, names); err != nil || v != b.resetVolume {
 			return err
 		}
-		if v == b.resetVolume && !awaitReset(ctx, b.resetWait) {
+		if !awaitReset(ctx, b.resetWait) {
 			return fmt.Errorf("cannot wait for host %s to reset: %w", host, ctx.Err())
 		}
-		return nil
+		// The host may have restarted meanwhile, and fenced this machine. The first volume must
+		// decide again who survives.
+		if err := v.refresh(ctx); err != nil {
+			return err
+		}
+		return v.exclude(ctx, host, names)
 	})
 }
 

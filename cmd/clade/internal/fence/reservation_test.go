@@ -64,3 +64,20 @@ func TestAnInterruptedWaitIsNoFence(t *testing.T) {
 		b off -n a --reset-volume v2 => 1 cannot fence
 		a check => 0`)
 }
+
+func TestAHostRestartsWithinTheWaitForItsReset(t *testing.T) {
+	defer func() { awaitReset = poll.Sleep }()
+	for name, c := range map[string]struct{ meanwhile, outcome string }{
+		"and is fenced again": {"b on -n b => 0", "0 Success\nwriters ac"},
+		"and fences first":    {"b on -n b => 0\nb off -n a --volumes v2 => 0", "1 cannot fence\nb check => 0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newSite(t, viaReservation, membership.MaxFeatureLevel)
+			awaitReset = func(context.Context, time.Duration) bool {
+				s.play(c.meanwhile) // every story begins with freshly booted hosts
+				return true
+			}
+			s.play(allOn + "\na off -n b --reset-volume v2 => " + c.outcome)
+		})
+	}
+}
