@@ -78,8 +78,10 @@ func TestPlacementProperties(t *testing.T) {
 	for i := range uint64(60) {
 		seeds = append(seeds, first+i)
 	}
+	ran := 0
 	for _, seed := range seeds {
 		t.Run(fmt.Sprint("seed ", seed), func(t *testing.T) {
+			ran++
 			p := newPlacementRun(t, seed)
 			for step := range 30 {
 				op := pick(p.r, placementOperations...)
@@ -99,7 +101,7 @@ func TestPlacementProperties(t *testing.T) {
 		})
 	}
 	for _, op := range placementOperations {
-		if succeeded[op.name] < 10 {
+		if ran == len(seeds) && succeeded[op.name] < 10 { // -run may select a single seed
 			t.Errorf("%q succeeded only %d times", op.name, succeeded[op.name])
 		}
 	}
