@@ -106,3 +106,46 @@ func TestExtraPeriods(t *testing.T) {
 		}
 	}
 }
+
+// A node has no reading until it has heard from the cluster.
+func TestAnUnknownTimeIsNoJump(t *testing.T) {
+	m := newMachine()
+	m.watch.Observe(0, 0)
+	m.wait(hourMs)
+	if len(m.watch.Jumps) > 0 {
+		t.Errorf("jumps: %v", m.watch.Jumps)
+	}
+}
+
+func TestABurstOfJumpsDoesNotRenewAnOldOne(t *testing.T) {
+	m := newMachine()
+	m.jump(yearMs)
+	m.wait(30 * dayMs)
+	for range jumpsMax {
+		m.wait(1000)
+		m.jump(jumpMinMs)
+		m.jump(-jumpMinMs)
+	}
+	if got := m.clock().ExtraPeriods(7, dayMs); got != 2*jumpsMax {
+		t.Errorf("%d extra days for %d recent jumps", got, 2*jumpsMax)
+	}
+}
+
+func TestWherePeriodsBeginInATimeZone(t *testing.T) {
+	const offsetMs = 5*hourMs + hourMs/2
+	india := Clock{Zones: func(string, int64) int64 { return offsetMs }}
+	for name, c := range map[string]struct {
+		clock             Clock
+		zone              string
+		lengthMs, shiftMs int64
+	}{
+		"days":               {india, "Asia/Kolkata", dayMs, offsetMs},
+		"hours":              {india, "Asia/Kolkata", hourMs, hourMs / 2},
+		"no zone is set":     {india, "", dayMs, 0},
+		"no zones are known": {Clock{}, "Asia/Kolkata", dayMs, 0},
+	} {
+		if got := c.clock.Local(c.zone, startMs, c.lengthMs) - startMs; got != c.shiftMs {
+			t.Errorf("%s: shifted by %d ms, want %d", name, got, c.shiftMs)
+		}
+	}
+}

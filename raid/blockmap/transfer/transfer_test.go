@@ -169,6 +169,12 @@ func TestForeignStreams(t *testing.T) {
 	if _, err := NewReader(bytes.NewReader(b)); err == nil || !strings.Contains(err.Error(), "later release") {
 		t.Errorf("a stream of a later release: %v", err)
 	}
+	b = later.encode()
+	b[12] = 1
+	binary.LittleEndian.PutUint32(b[headerBytes-4:], crc32.Checksum(b[:headerBytes-4], castagnoli))
+	if _, err := NewReader(bytes.NewReader(b)); err == nil || !strings.Contains(err.Error(), "flags 0x1") {
+		t.Errorf("a stream with an unknown flag: %v", err)
+	}
 }
 
 func TestWhatFits(t *testing.T) {
@@ -205,5 +211,34 @@ func TestWhatFits(t *testing.T) {
 	}
 	if done, err := ready.Fits(&Header{ID: a}); !done || err != nil {
 		t.Errorf("a copy that is there already: %v, %v", done, err)
+	}
+}
+
+// A receiver acts on the header before it has read the first record.
+func TestADamagedHeaderIsNotReturned(t *testing.T) {
+	b := header.encode()
+	b[88]++ // the snapshot's id
+	if _, err := NewReader(bytes.NewReader(b)); !errors.Is(err, errDamaged) {
+		t.Error(err)
+	}
+}
+
+func TestLongDataIsSplitIntoRecords(t *testing.T) {
+	var out bytes.Buffer
+	data, got := bytes.Repeat([]byte{1}, 2*RecordBytesMax), make([]byte, 2*RecordBytesMax)
+	w, _ := NewWriter(&out, Header{ID: [16]byte{1}, Name: "a", Size: uint64(len(data))})
+	if err := errors.Join(w.Data(0, data), w.Close()); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := receive(&out, got); err != nil || !bytes.Equal(got, data) {
+		t.Errorf("the copy differs: %v", err)
+	}
+}
+
+func TestZerosBetweenDataTakeNoSpaceInTheStream(t *testing.T) {
+	data := make([]byte, 8*raid.BlockBytes)
+	data[0], data[len(data)-1] = 1, 1
+	if size := len(send(t, data, 0)); size > 3*raid.BlockBytes {
+		t.Errorf("two blocks of data take %d bytes", size)
 	}
 }
