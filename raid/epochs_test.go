@@ -35,3 +35,46 @@ func TestHistoryIsTrimmed(t *testing.T) {
 		}
 	}
 }
+
+// Epoch 5 was the last active one, and epochs 1 to 4 have ended at batch 10.
+func TestWhichEpochsCountAfterATakeover(t *testing.T) {
+	const gap = skippedEpochs
+	unsure, forgetAll := steps{becomeUnsure}, edit(func(v *Volume) { v.Hist = nil })
+	only5 := []HistRange{{1, 4, 0}, {5, 5, 22}, {6, 7, 0}, {8, 8, 22}}
+	upTo5 := []HistRange{{1, 4, 10}, {5, 5, 22}, {6, 7, 0}, {8, 8, 22}}
+	for name, c := range map[string]struct {
+		steps steps
+		epoch Epoch
+		begun []Epoch
+		end   Seq
+		want  []HistRange
+	}{
+		"the next epoch":        {nil, 6, []Epoch{5}, 22, []HistRange{{1, 4, 10}, {5, 5, 22}}},
+		"nothing was written":   {nil, 6, []Epoch{5}, 10, []HistRange{{1, 5, 10}}},
+		"skipped epochs":        {nil, 9, []Epoch{5}, 22, upTo5},
+		"a disk began this one": {nil, 9, []Epoch{5, 9}, 22, upTo5},
+		"a disk began another":  {nil, 9, []Epoch{7}, 22, []HistRange{{1, 4, 10}, {5, 5, 22}, {6, 6, 0}, {7, 8, 22}}},
+		"below level 7":         {nil, 9, nil, 22, []HistRange{{1, 4, 10}, {5, 8, 22}}},
+
+		"unsure":                  {unsure, 9, []Epoch{5}, 22, upTo5},
+		"unsure, this one began":  {unsure, 9, []Epoch{5, 9}, 22, upTo5},
+		"unsure, older disks":     {unsure, 9, []Epoch{5}, 8, []HistRange{{1, 5, 8}, {6, 7, 0}, {8, 8, 8}}},
+		"unsure, unused disks":    {unsure, 9, nil, 22, []HistRange{{1, 4, 10}, {5, 7, 0}, {8, 8, 22}}},
+		"unsure, no history":      {steps{becomeUnsure, forgetAll}, 9, []Epoch{5}, 22, only5},
+		"unsure, a loss accepted": {steps{becomeUnsure, acceptLoss}, 9, []Epoch{5}, 22, only5},
+		"unsure, a lost recovery": {unsure, gap + 7, []Epoch{gap + 5}, 22,
+			[]HistRange{{1, gap + 4, 0}, {gap + 5, gap + 6, 22}}},
+	} {
+		v := twoPlusOne()
+		v.Epoch, v.Active = c.epoch, false
+		continues := propose(VolumeCommand{Kind: CmdActivate, F: DiskSet{1, 2}, End: c.end, Begun: c.begun})
+		v = steps{continues}.on(t, c.steps.on(t, v))
+		expect(t, name, v.Hist, c.want)
+		expect(t, name+": the new epoch is void", Void(v.Hist, c.epoch), false)
+	}
+}
+
+func TestATakeoverSkipsAnEpochAfterThoseThatRaftHasForgotten(t *testing.T) {
+	expect(t, "after a known fence", twoPlusOne().NextEpoch(5), 6)
+	expect(t, "after a forgotten fence", twoPlusOne().NextEpoch(8), 10)
+}

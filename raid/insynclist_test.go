@@ -71,3 +71,48 @@ func TestAnInSyncListGainsStepsWithinAnEpoch(t *testing.T) {
 		t.Errorf("%x after %x", r.No, old.No)
 	}
 }
+
+func TestWhenTheNewestListRevealsThatADiskIsAnOldImage(t *testing.T) {
+	for name, c := range map[string]struct {
+		start       Epoch
+		own, newest *InSyncList
+		image       bool
+	}{
+		"one step behind":           {4, listAt(4, 5, 1), listAt(4, 6, 1), false},
+		"two steps behind":          {4, listAt(4, 4, 1), listAt(4, 6, 1), true},
+		"dropped meanwhile":         {4, listAt(4, 4, 1), listAt(4, 6, 2), false},
+		"it lacks the epoch":        {3, listAt(3, 9, 1), listAt(4, 1, 1), true},
+		"a takeover had only begun": {3, listAt(3, 9, 1), listAt(4, 0, 1), false},
+		"the takeover left it out":  {3, listAt(3, 9, 1), listAt(4, 1, 2), false},
+		"steps of different epochs": {4, listAt(3, 1, 1), listAt(4, 6, 1), false},
+		"it has no list":            {4, nil, listAt(4, 6, 1), false},
+		"no other disk has one":     {4, listAt(4, 4, 1), nil, false},
+	} {
+		expect(t, name, c.newest.RevealsImage(1, c.start, c.own), c.image)
+	}
+}
+
+// Raft has last listed disk 1 in epoch 4.
+func TestWhichListsShowAForgottenEpoch(t *testing.T) {
+	for name, c := range map[string]struct {
+		list      InSyncList
+		forgotten bool
+	}{
+		"it began a later epoch":      {InSyncList{Epoch: 5, No: 1, In: DiskSet{1}}, true},
+		"it began the known epoch":    {InSyncList{Epoch: 4, No: 1, In: DiskSet{1}}, false},
+		"its resync has begun":        {InSyncList{Epoch: 5, No: 1, In: DiskSet{2}}, false},
+		"its resync has almost ended": {InSyncList{Epoch: 5, No: 2, In: DiskSet{1}}, false},
+	} {
+		expect(t, name, c.list.Forgotten(1, 4), c.forgotten)
+	}
+}
+
+func TestARecoveryLearnsFromTheNewestList(t *testing.T) {
+	list := &InSyncList{Epoch: 8, In: DiskSet{1, 9}, Places: Places{Extents: 3}}
+	v := twoPlusOne().Refound(Found{Fence: 8, InSyncList: list})
+	expect(t, "the fence that a listed disk must have", v.Member(1).Since, 8)
+	expect(t, "that of another disk", v.Member(2).Since, 5)
+	expect(t, "a newer placement", list.PlacesAfter(5), list.Places)
+	expect(t, "a known placement", list.PlacesAfter(8), Places{})
+	expect(t, "without a list", (*InSyncList)(nil).PlacesAfter(5), Places{})
+}

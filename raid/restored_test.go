@@ -224,3 +224,25 @@ func TestAReleaseRequestsARewindOnlyForTheForkThatItsOwnerSaw(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichReportsShowThatAStaleDiskWasRestored(t *testing.T) {
+	mark := Watermark{Seq: 14, Epoch: 5, Steps: 6}
+	dropWith := func(w Watermark) step {
+		return propose(VolumeCommand{Kind: CmdStale, Disk: 3, S: 15, Watermarks: map[DiskID]Watermark{3: w}})
+	}
+	for name, c := range map[string]struct {
+		steps    steps
+		report   Report
+		restored bool
+	}{
+		"as it was dropped":       {steps{dropWith(mark)}, Report{EndSeq: 14, InSyncList: listAt(5, 6)}, false},
+		"it lacks a batch":        {steps{dropWith(mark)}, Report{EndSeq: 13, InSyncList: listAt(5, 6)}, true},
+		"it lacks a step":         {steps{dropWith(mark)}, Report{EndSeq: 14, InSyncList: listAt(5, 5)}, true},
+		"a later epoch's list":    {steps{dropWith(mark)}, Report{EndSeq: 14, InSyncList: listAt(6, 1)}, false},
+		"it never stored a list":  {steps{dropWith(Watermark{Seq: 14})}, Report{EndSeq: 14}, false},
+		"it is resynced entirely": {steps{dropWith(mark), damage(3)}, Report{}, false},
+	} {
+		expect(t, name, c.steps.on(t, twoPlusOne()).Member(3).Restored(&c.report), c.restored)
+	}
+	expect(t, "a disk of another volume", twoPlusOne().Member(9).Restored(&Report{}), false)
+}
