@@ -1,9 +1,11 @@
 package diskpolicy
 
 import (
+	"strings"
 	"testing"
 
 	"clade/membership"
+	"clade/membership/statetest"
 	"clade/raid"
 	"clade/store"
 )
@@ -83,5 +85,41 @@ func TestOnlyABackupOfThisClusterWithMarksDatesADisk(t *testing.T) {
 		if use.ahead(x.s) || use.diverges(x.s) {
 			t.Errorf("a disk waits because of %+v", use)
 		}
+	}
+}
+
+func TestOnlyTheHistoryOfThisClusterRefusesADisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		writtenIn      membership.UUID
+		orders, advice string
+	}{
+		"a removed node has written the backup": {cluster, "close d", "clade disk replace 3 d --force"},
+		"the backup is from before a recovery":  {otherCluster, "recover d", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTable(t, ownDisk(3))
+			x.s.Applied, x.s.Recoveries.History = 9, historyAt(9, 3)
+			d := x.read("d", ident(3, 3, 1))
+			d.LastUse = LastUse{Cluster: c.writtenIn, Node: 2, History: historyAt(9, 2)}
+			x.expect(0, c.orders)
+			if !strings.HasSuffix(d.Do, c.advice) {
+				t.Errorf("the advice is %q", d.Do)
+			}
+		})
+	}
+}
+
+func TestTheNewestReadableBackupDatesADisk(t *testing.T) {
+	s := statetest.New(t, membership.MaxFeatureLevel, 1, 0).State
+	backups := [][]byte{[]byte("torn")}
+	for _, writer := range []raid.NodeID{1, 2} {
+		raw, err := (&membership.Backup{Index: s.Applied, Writer: writer, State: s}).Encode()
+		if err != nil {
+			t.Fatal(err)
+		}
+		backups = append(backups, raw)
+	}
+	if use := LastUseOf(backups); use.Node != 1 || use.Cluster != s.ID() {
+		t.Errorf("got %+v", use)
 	}
 }
