@@ -49,3 +49,37 @@ func FuzzAuthentication(f *testing.F) {
 		}
 	})
 }
+
+func TestMalformedAuthenticationMessages(t *testing.T) {
+	key := NewKey([32]byte{1})
+	c := Challenge{1, 2, [32]byte{3}}
+	offer, reply := Negotiate(1), c.Reply(key, "host", "volume")
+	negotiate := func(b []byte) Verdict {
+		_, verdict := ParseNegotiate(b)
+		return verdict
+	}
+	verify := func(b []byte) Verdict { return c.Verify(b, key, "host", "volume") }
+	for name, got := range map[string]Verdict{
+		"an empty offer":                 negotiate(nil),
+		"fewer protocols than announced": negotiate(with(offer, 7, 2)),
+		"a reply in place of the offer":  negotiate(reply),
+		"a truncated reply":              verify(reply[:20]),
+		"a reply of another type":        verify(with(reply, 1, 3)),
+		"a reply of another transaction": verify(with(reply, 4, 2)),
+		"a reply with a longer hash":     verify(with(reply, 6, 48)),
+	} {
+		if got != AuthBadPayload {
+			t.Errorf("%s gets verdict %d", name, got)
+		}
+	}
+}
+
+func TestAnAuthenticationCommandNamesItsProtocolAndLength(t *testing.T) {
+	c := NewAuth(FabricsAuthSend, 72)
+	same(t, c.ValidAuth(), true)
+	for name, offset := range map[string]int{"another security protocol": 43, "two different lengths": 44} {
+		if changed := Command(with(c[:], offset, 1)); changed.ValidAuth() {
+			t.Errorf("a command with %s is accepted", name)
+		}
+	}
+}

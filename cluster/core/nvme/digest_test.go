@@ -4,6 +4,8 @@ import (
 	"bufio"
 	"bytes"
 	"errors"
+	"io"
+	"reflect"
 	"testing"
 )
 
@@ -67,6 +69,50 @@ func TestOnlyTheAgreedDigestsAreAccepted(t *testing.T) {
 			_, err := readPDU(newReader(agreed, seal(sent, writePDU())))
 			_, fatal := errors.AsType[*Fault](err)
 			same(t, fatal, sent != agreed)
+		}
+	}
+}
+
+func TestDamagedDataIsNoticedOnlyWithADataDigest(t *testing.T) {
+	for d, want := range map[Digests]error{HeaderDigest: nil, DataDigest: DamagedInTransit} {
+		sealed := seal(d, writePDU())
+		same(t, len(sealed), len(writePDU())+digestBytes)
+		_, err := readPDU(newReader(d, with(sealed, 100, 1)))
+		same(t, err, want)
+	}
+}
+
+func TestADisconnectWithinAPDUIsNoProtocolError(t *testing.T) {
+	for d := range BothDigests + 1 {
+		sealed := seal(d, writePDU())
+		for length := range len(sealed) + 1 {
+			r := newReader(d, sealed[:length:length])
+			_, _ = r.In.Peek(1) // fills the buffer
+			whole := length == len(sealed)
+			same(t, r.Buffered(), whole)
+			_, err := readPDU(r)
+			if ended := errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF); ended == whole {
+				t.Fatalf("digests %d, %d of %d bytes: %v", d, length, len(sealed), err)
+			}
+		}
+	}
+}
+
+func TestHeadersOnAConnectionWithDataDigests(t *testing.T) {
+	keepAlive := NewCommand(OpKeepAlive).PDU(1, nil)
+	flagged := with(keepAlive, 1, byte(DataDigest))
+	for name, c := range map[string]struct {
+		pdu  []byte
+		want *Fault
+	}{
+		"no data, and no flag":  {keepAlive, nil},
+		"no data, but the flag": {flagged, nil},
+		"a digest without data": {with(flagged, 4, byte(CommandHeaderBytes+digestBytes)), &Fault{FaultField, 4}},
+		"an unknown type":       {with(keepAlive, 0, 9), &Fault{FaultField, 0}},
+	} {
+		_, err := readPDU(newReader(DataDigest, c.pdu))
+		if fault, _ := errors.AsType[*Fault](err); !reflect.DeepEqual(fault, c.want) {
+			t.Errorf("%s: %v, want %v", name, err, c.want)
 		}
 	}
 }

@@ -36,3 +36,35 @@ func TestAFenceReportNamesEveryHostAndTheOtherSharedVolumes(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichCommandsReachTheReservation(t *testing.T) {
+	type request = membership.ReservationRequest
+	for name, c := range map[string]struct {
+		request request
+		fencing bool
+	}{
+		"Register":          {request{Action: membership.ReservationRegister, OtherKey: 2}, false},
+		"Report":            {request{Action: membership.ReservationReport}, false},
+		"the agent's fence": {request{Action: membership.ReservationFence, Key: 1, Victim: "web2"}, true},
+		"the agent's query": {request{Action: membership.ReservationHosts}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			command, data := NewReservation(c.request)
+			p := received(t, command, data)
+			same(t, p.Command.IsReservation(), true)
+			same(t, p.Command.IsFencing(), c.fencing)
+			got, status := p.Command.Reservation(p.Data)
+			same(t, status, Success)
+			same(t, got, c.request)
+		})
+	}
+	write := NewIO(OpWrite, Range{Count: 1})
+	same(t, write.IsReservation(), false)
+}
+
+func TestAFenceReportNeedsAFullSizeBuffer(t *testing.T) {
+	c, _ := NewReservation(membership.ReservationRequest{Action: membership.ReservationHosts})
+	c.setDataBytes(4096)
+	_, status := c.Reservation(nil)
+	same(t, status, InvalidDataLength)
+}

@@ -1,6 +1,7 @@
 package nvme
 
 import (
+	"errors"
 	"fmt"
 	"strings"
 	"testing"
@@ -42,4 +43,30 @@ func FuzzKey(f *testing.F) {
 			same(t, string(again.forHost("host")), string(key.forHost("host")))
 		}
 	})
+}
+
+func TestMalformedKeys(t *testing.T) {
+	for name, text := range map[string]string{
+		"no final colon":          strings.TrimSuffix(exampleKey, ":"),
+		"text after the key":      exampleKey + "x",
+		"text after the secret":   strings.TrimSuffix(exampleKey, ":") + "!:",
+		"a secret of three bytes": Key{secret: new("abc")}.Reveal(),
+	} {
+		if _, err := ParseKey(text); !errors.Is(err, ErrKey) {
+			t.Errorf("%s: %v", name, err)
+		}
+	}
+}
+
+func TestKeysAreEqualOnlyIfTheyGiveTheSameReplies(t *testing.T) {
+	key, _ := ParseKey(exampleKey)
+	again, _ := ParseKey(exampleKey)
+	hashed, _ := ParseKey(strings.Replace(exampleKey, ":00", ":01", 1))
+	same(t, key.Equal(again), true)
+	same(t, Key{}.Equal(Key{}), true)
+	for name, other := range map[string]Key{"another secret": NewKey([32]byte{1}), "another hash": hashed, "no key": {}} {
+		if key.Equal(other) || other.Equal(key) {
+			t.Errorf("%s equals the key", name)
+		}
+	}
 }

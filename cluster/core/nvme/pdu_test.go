@@ -15,6 +15,8 @@ func with(b []byte, offset int, value byte) []byte {
 }
 
 func TestMalformedPDUs(t *testing.T) {
+	data := append(DataHeader(1, 2), 5, 6)
+	oversized := NewIO(OpWrite, Range{}).PDU(1, make([]byte, DataBytesMax+1))
 	for name, c := range map[string]struct {
 		pdu  []byte
 		want Fault
@@ -28,6 +30,10 @@ func TestMalformedPDUs(t *testing.T) {
 		"only a header": {writePDU()[:HeaderBytes], Fault{FaultTooLong, 0}},
 		"version":       {with(InitRequest(), 8, 1), Fault{FaultUnsupported, 8}},
 		"alignment":     {with(InitRequest(), 10, 1), Fault{FaultUnsupported, 10}},
+		"over 64 KiB":   {oversized, Fault{FaultTooLong, 0}},
+		"padded data":   {with(data, 3, 32), Fault{FaultField, 3}},
+		"data offset":   {with(data, 12, 1), Fault{FaultField, 12}},
+		"data length":   {with(data, 16, 1), Fault{FaultField, 12}},
 	} {
 		if _, fault := ParsePDU(c.pdu); fault == nil || *fault != c.want {
 			t.Errorf("%s: %v, want %v", name, fault, &c.want)
