@@ -89,3 +89,34 @@ func TestOneCommandReadsALogOf63Entries(t *testing.T) {
 	same(t, last.Port, many[62])
 	l.expect(l.send(nvme.NewGetLog(nvme.LogDiscovery, 0, 65<<10), nil), nvme.InvalidField)
 }
+
+func TestDiscoveryListsWhereItWasReached(t *testing.T) {
+	for name, c := range map[string]struct {
+		listener     int
+		readsVolumes bool
+		want         []string
+	}{
+		"an I/O listener":    {2, false, []string{"192.0.2.12:4420"}},
+		"the discovery port": {target.DiscoveryListener, false, []string{"192.0.2.11:8009", "192.0.2.12:8009"}},
+		"Clade's own host":   {2, true, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.Nodes[0].SetOwnPorts([]nvme.Port{ports[0], {}, ports[1]}) // one has no address yet
+			x := w.adminConnect(web1)
+			x.Subsystem, x.KeepAliveMs = nvme.DiscoveryNQN, 0
+			l := w.enable(w.open(0, c.listener, hostAddress), x, nvme.Key{}).admin
+			if c.readsVolumes {
+				l.must(nvme.NewGetLog(nvme.LogVolumes, 0, 1024))
+			}
+			log := l.must(nvme.NewGetLog(nvme.LogDiscovery, 0, 4096))
+			header, _ := nvme.ParseDiscoveryHeader(log[:1024])
+			same(t, header.Entries, uint64(len(c.want)))
+			for i, want := range c.want {
+				entry, _ := nvme.ParseDiscoveryEntry(log[(i+1)*1024:][:1024])
+				same(t, entry.Subsystem, nvme.DiscoveryNQN)
+				same(t, entry.Port.Address.String(), want)
+			}
+		})
+	}
+}

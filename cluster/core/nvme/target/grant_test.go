@@ -178,3 +178,29 @@ func TestIdlenessIsNoPause(t *testing.T) {
 	}
 	p.io.expect(p.sendWrite(2), nil)
 }
+
+func TestRenewingTheLeaseKeepsTheGrant(t *testing.T) {
+	w, p := granted(t)
+	w.Nodes[0].SetLease(w.NowNs, true)
+	p.io.expect(p.sendWrite(2), nil)
+}
+
+func TestABusyPathYieldsTheGrantSoon(t *testing.T) {
+	w, busy := granted(t)
+	p := w.connect(web1, 0, 1)
+	busy.write(2)
+	w.Nodes[0].Limited = true
+	busy.sendRead()
+	p.sendWrite(3)
+	w.run(50 * ms)
+	same(t, p.renew(), nvme.NoticeANA)
+}
+
+func TestAnAbandonedPathDelaysTheOthersOnlyOnce(t *testing.T) {
+	w, p := granted(t)
+	w.connect(web1, 0, 1).sendWrite(2)
+	w.tick()
+	p.write(3)
+	w.run(second)
+	p.io.expect(p.sendWrite(4), nil)
+}

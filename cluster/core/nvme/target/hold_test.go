@@ -155,3 +155,35 @@ func TestAHostWithoutANANoticesIsReported(t *testing.T) {
 		})
 	}
 }
+
+func TestAReadOfAQuietHostNeedsNoProof(t *testing.T) {
+	w, p := granted(t)
+	w.run(6 * second)
+	p.io.expect(p.sendRead(), nil)
+}
+
+func TestWhichOverdueCommandsMarkAHostAsReadOnly(t *testing.T) {
+	for name, c := range map[string]struct{ requestsEvents, writes, want bool }{
+		"it never requests events": {writes: true, want: true},
+		"it dies after the notice": {requestsEvents: true, writes: true},
+		"it only reads":            {},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.enable(w.dial(0), w.adminConnect(web1), web1.Key)
+			p.io = w.dial(0)
+			p.io.login(p.ioConnect, web1.Key, nil)
+			if c.requestsEvents {
+				p.requestEvent()
+			}
+			w.Nodes[0].Limited = true
+			if c.writes {
+				p.sendWrite(1)
+			} else {
+				p.sendRead()
+			}
+			w.run(11 * second)
+			same(t, w.Nodes[0].Sessions[0].ReadOnly, c.want)
+		})
+	}
+}

@@ -142,3 +142,26 @@ func TestADiscardEndsWithItsGrant(t *testing.T) {
 	p.io.expect(id, nvme.InternalPathError)
 	w.expectVersion(1)
 }
+
+func TestWhatEachCommandDoesToTheData(t *testing.T) {
+	const most = nvme.DataBytesMax / nvme.BlockBytes
+	write := nvme.NewIO(nvme.OpWrite, nvme.Range{Count: most})
+	twos := bytes.Repeat([]byte{2}, nvme.DataBytesMax)
+	for name, c := range map[string]struct {
+		command nvme.Command
+		data    []byte
+		status  error
+		version byte
+	}{
+		"the longest write":            {write, twos, nil, 2},
+		"a write to another namespace": {changed(write, namespaceAt, 2), twos, nvme.InvalidNamespace, 1},
+		"Write Zeroes":                 {nvme.NewIO(nvme.OpWriteZeroes, firstSector), nil, nil, 0},
+		"Flush":                        {nvme.NewIO(nvme.OpFlush, firstSector), nil, nil, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, p := granted(t)
+			p.io.expect(p.io.send(c.command, c.data), c.status)
+			w.expectVersion(c.version)
+		})
+	}
+}

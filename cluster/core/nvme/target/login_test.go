@@ -171,3 +171,62 @@ func FuzzCommand(f *testing.F) {
 		same(t, w.Nodes[0].NextNs(), 1<<63-1)
 	})
 }
+
+func TestInvalidConnectsAreFinal(t *testing.T) {
+	for name, change := range map[string]func(*nvme.Connect){
+		"no host NQN":            func(x *nvme.Connect) { x.Host = "" },
+		"a queue of one command": func(x *nvme.Connect) { x.Depth = 1 },
+		"a queue too deep":       func(x *nvme.Connect) { x.Depth = nvme.QueueDepth + 1 },
+		"a second I/O queue":     func(x *nvme.Connect) { x.Queue = 2 },
+		"a static controller":    func(x *nvme.Connect) { x.Controller = 1 },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			l, x := w.dial(0), w.adminConnect(web1)
+			change(&x)
+			l.login(x, web1.Key, nvme.ConnectInvalid)
+			l.login(w.adminConnect(web1), web1.Key, nvme.SequenceError)
+		})
+	}
+}
+
+func TestAnIOQueueJoinsOnlyItsOwnController(t *testing.T) {
+	for name, c := range map[string]struct {
+		from   netip.Addr
+		change func(*nvme.Connect)
+	}{
+		"an unknown subsystem":  {hostAddress, func(x *nvme.Connect) { x.Subsystem += "0" }},
+		"an unknown controller": {hostAddress, func(x *nvme.Connect) { x.Controller++ }},
+		"another host ID":       {hostAddress, func(x *nvme.Connect) { x.HostID[0]++ }},
+		"a foreign address":     {elsewhere, func(*nvme.Connect) {}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.enable(w.dial(0), w.adminConnect(web2), nvme.Key{})
+			x := p.ioConnect
+			c.change(&x)
+			w.open(0, 0, c.from).login(x, nvme.Key{}, nvme.ConnectBusy)
+			w.dial(0).login(p.ioConnect, nvme.Key{}, nil)
+		})
+	}
+}
+
+func TestWhatEndsTheLoginOfAnIOQueue(t *testing.T) {
+	for name, event := range map[string]func(*world, *path){
+		"a reset":                func(_ *world, p *path) { p.configure(0) },
+		"the admin queue closes": func(_ *world, p *path) { p.admin.close() },
+		"its address is excluded": func(w *world, _ *path) {
+			w.Volume.Attachments[0].From = netip.PrefixFrom(elsewhere, 32)
+			w.Publish()
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			p := w.enable(w.dial(0), w.adminConnect(web1), web1.Key)
+			l := w.dial(0)
+			l.expect(l.send(p.ioConnect.Command()), nil)
+			event(w, p)
+			same(t, nvme.Authenticate(l.exchange, p.ioConnect, web1.Key), errClosed)
+		})
+	}
+}

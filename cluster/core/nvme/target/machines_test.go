@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 )
 
 // loginClone logs in as web1 with another host ID and address.
@@ -121,5 +122,22 @@ func TestDiscoveryTellsASecondMachineOfTheFirst(t *testing.T) {
 		same(t, inUse(w.discover(web1, elsewhere)), true)
 		p.admin.close()
 		same(t, inUse(w.discover(web1, elsewhere)), false)
+	}
+}
+
+func TestASessionOfAnotherAttachmentIsNoRival(t *testing.T) {
+	for name, change := range map[string]func(*target.Attachment){
+		"the host was attached again": func(a *target.Attachment) { a.Index++ },
+		"another host":                func(a *target.Attachment) { a.Host, a.HostNQN, a.HostName = 3, "nqn.web3", "web3" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			w.connect(web1, 1, 0)
+			w.Nodes[1].Lagging = true
+			change(&w.Volume.Attachments[0])
+			w.Publish()
+			w.hostID++
+			w.connectFrom(elsewhere, w.Volume.Attachments[0], 0, 0).write(1)
+		})
 	}
 }

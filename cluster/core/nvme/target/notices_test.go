@@ -26,3 +26,16 @@ func TestVendorNoticesWaitForAnEventRequest(t *testing.T) {
 	_, ok = nvme.ParseNoticeDead(nvme.NoticePorts)
 	same(t, ok, false)
 }
+
+func TestAVendorNoticeGoesThroughAVolumeThatIsInUse(t *testing.T) {
+	w, disconnected := granted(t)
+	disconnected.io.close()
+	w.enable(w.dial(0), w.adminConnect(web1), web1.Key)
+	w.Volume.ID++
+	w.Publish()
+	p := w.connect(web1, 0, 0)
+	p.admin.must(nvme.NewSetFeatures(nvme.FeatureEvents, nvme.EventDiscovery)) // a volume sends no such notice
+	w.Nodes[0].SetPorts(ports)
+	w.tick()
+	same(t, p.renew(), nvme.NoticePorts)
+}

@@ -31,3 +31,16 @@ func TestANewAttachmentDisplacesTheEndedNamespace(t *testing.T) {
 	}
 	same(t, listed(p), true)
 }
+
+func TestAHostWithoutAnEndedNamespaceIsNotAskedToRescan(t *testing.T) {
+	w, disconnected := granted(t)
+	w.Volume.Attachments[1].HostName = "web2"
+	w.connect(web2, 1, 0)
+	w.Volume.Attachments = w.Volume.Attachments[:1]
+	w.Volume.Attachments[0].Index++
+	w.Publish()
+	disconnected.admin.close()
+	p := w.connect(w.Volume.Attachments[0], 0, 0)
+	w.run(second)
+	same(t, p.renew(), 0)
+}

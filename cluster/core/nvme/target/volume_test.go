@@ -3,6 +3,7 @@ package target_test
 import (
 	"testing"
 
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 	"clade/raid"
@@ -108,5 +109,36 @@ func BenchmarkKeepAlive(b *testing.B) {
 		if out = w.Nodes[0].Turn(w.NowNs, out[:0]); len(out) != 1 {
 			b.Fatal(out)
 		}
+	}
+}
+
+func TestADeletedVolumeFailsItsHosts(t *testing.T) {
+	w, p := granted(t)
+	for range 2 {
+		w.Nodes[0].RemoveVolume(w.NowNs, w.Volume.ID)
+		p.io.expect(p.sendWrite(2), nvme.AccessDenied)
+	}
+}
+
+func TestTheEndOfAHandoffEndsTheDelayOfPathErrors(t *testing.T) {
+	for name, c := range map[string]struct {
+		event  func(*world)
+		prompt bool
+	}{
+		"this node is active again": {func(w *world) { w.Move(0) }, true},
+		"another node is the owner": {func(w *world) { w.Move(1) }, true},
+		"an unrelated change":       {func(*world) {}, false},
+		"the handoff has begun":     {func(w *world) { w.Epoch = 0 }, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, p := granted(t)
+			id := p.sendWrite(2)
+			w.answerLast(hostio.Result{Status: hostio.Dropped})
+			c.event(w)
+			w.Publish()
+			w.tick()
+			_, answered := p.io.poll(id)
+			same(t, answered, c.prompt)
+		})
 	}
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"testing"
 
+	"clade/cluster/core/hostio"
 	"clade/cluster/core/nvme"
 	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/nvme/targettest"
@@ -299,4 +300,13 @@ func (w *world) expectVersion(version byte) {
 	w.t.Helper()
 	w.run(200 * ms)
 	same(w.t, w.Data[0], version)
+}
+
+// answerLast completes the newest request of the first node, without executing it.
+func (w *world) answerLast(r hostio.Result) {
+	n := w.Nodes[0]
+	last := len(n.Waiting) - 1
+	r.Handle = n.Waiting[last].Handle
+	n.Waiting = n.Waiting[:last]
+	n.Complete(w.NowNs, r)
 }

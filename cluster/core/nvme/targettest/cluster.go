@@ -36,7 +36,7 @@ func New(nodes, volumeBytes int, attachments ...target.Attachment) *Cluster {
 	}
 	for i := range nodes {
 		cfg := target.Config{Cluster: clusterID, Seed: [32]byte{1, byte(i)},
-			FirstController: uint16(i * target.ControllerIDs)}
+			FirstController: uint16(i * target.ControllerIDs), DiscoveryPort: 8009}
 		n := &Node{cluster: c}
 		n.Target = target.New(cfg, n)
 		n.SetLease(0, true)
