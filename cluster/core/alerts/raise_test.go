@@ -1,0 +1,179 @@
+package alerts
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"clade/cluster/core/report"
+)
+
+func TestABootingNodeGetsTimeToFindAQuorum(t *testing.T) {
+	x := booting(t, Stamp{})
+	x.loseQuorum()
+	x.show(report.Problem{Key: report.QuorumKey, Urgent: true})
+	x.o.Own = []report.Problem{{Key: "config"}}
+	x.expect(bootNs, "begin config")
+	x.expect(second, "begin quorum")
+}
+
+func TestWhatRestartsTheWaitForAnAlert(t *testing.T) {
+	plain := report.Problem{Key: "volume-1"}
+	grave := report.Problem{Key: "volume-1", Urgent: true}
+	quiet := report.Problem{Key: "volume-1", Alerting: report.Alerting{Quiet: report.QuietChoice}}
+	patient := report.Problem{Key: "volume-1", Alerting: report.Alerting{PatienceNs: hour}}
+	for name, c := range map[string]struct {
+		first, then report.Problem
+		restarts    bool
+	}{
+		"it becomes urgent":             {plain, grave, true},
+		"it is no longer a choice":      {quiet, plain, true},
+		"it is no longer expected":      {patient, plain, true},
+		"it outlasts its cause":         {report.Problem{Key: "volume-1", Cause: "disk-1"}, plain, true},
+		"it is urgent, and outlasts it": {report.Problem{Key: "volume-1", Cause: "disk-1", Urgent: true}, grave, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := serving(t)
+			x.show(missingDisk, c.first)
+			x.expect(settleNs / 2)
+			x.show(c.then)
+			x.expect(settleNs / 2)
+			if c.restarts {
+				x.expect(settleNs / 2)
+			}
+			x.expect(second, "begin volume-1")
+		})
+	}
+}
+
+func TestEffectsDoNotDelayTheirCauseAndChoicesNeverAlert(t *testing.T) {
+	x := serving(t)
+	x.show(missingDisk, report.Problem{Key: "node-2-drain", Alerting: report.Alerting{Quiet: report.QuietChoice}})
+	for i := range 20 {
+		x.s.Problems = append(x.s.Problems, report.Problem{Key: fmt.Sprint("volume-", i), Cause: missingDisk.Key})
+	}
+	x.expect(settleNs+second, "begin disk-1")
+	x.expect(minute)
+}
+
+func TestAProblemThatBecomesUrgentRepeatsItsAlert(t *testing.T) {
+	x := serving(t, knownOnlyTo(2, opened("disk-1", startMs)))
+	x.show(missingDisk)
+	x.expect(minute, "begin disk-1")
+	x.s.Problems[0].Urgent = true
+	if m := x.expect(minute, "begin disk-1")[0]; !m.Urgent || m.Origin != "" {
+		t.Errorf("sent %+v", m)
+	}
+	x.show()
+	x.expect(minute, "end disk-1")
+}
+
+func TestAnAlertDoesNotEndWhileItsCauseMayBeHidden(t *testing.T) {
+	for name, hide := range map[string]func(*solo){
+		"there is no quorum": (*solo).loseQuorum,
+		"the site is off": func(x *solo) {
+			x.show(report.Problem{Key: report.SiteOffKey, Alerting: report.Alerting{PatienceNs: hour}})
+		},
+		"a node is rebooting": func(x *solo) { x.s.Nodes[2].State, x.s.Nodes[2].Draining = "down", true },
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := serving(t)
+			x.show(missingDisk)
+			x.expect(minute, "begin disk-1")
+			x.show()
+			hide(x)
+			x.expect(second)
+			x.o.WallMs += dayMs // nor is there a reminder of what may be gone
+			x.expect(minute)
+			*x.s = *threeNodes()
+			x.expect(minute, "end disk-1")
+		})
+	}
+}
+
+func TestANodeGetsTimeToSeeTheCauseOfAnAlert(t *testing.T) {
+	x := serving(t)
+	x.hear(opened("disk-1", startMs))
+	x.expect(settleNs)
+	x.loseQuorum()
+	x.expect(minute)
+	x.regainQuorum()
+	x.expect(settleNs)
+	x.expect(second, "end disk-1")
+}
+
+func TestAReminderUsesTodaysWords(t *testing.T) {
+	x := serving(t)
+	x.show(report.Problem{Key: "disk-1", What: "it is 90 % full"})
+	x.expect(minute, "begin disk-1")
+	x.s.Problems[0].What = "it is 95 % full"
+	x.o.WallMs += dayMs
+	if m := x.expect(minute, "reminder disk-1")[0]; m.What != "it is 95 % full" {
+		t.Errorf("the reminder says %q", m.What)
+	}
+}
+
+func TestTheLeaderEndsTheAlertsOfARemovedNode(t *testing.T) {
+	x := serving(t, knownOnlyTo(3, opened("config", startMs)))
+	x.s.Nodes = x.s.Nodes[:2]
+	x.loseQuorum()
+	x.expect(minute)
+	x.s.Leader, x.s.LeaseValid = 2, true
+	x.expect(2 * takeOverNs)
+	x.regainQuorum()
+	x.expect(minute, "end config")
+}
+
+func TestWithManyOpenAlertsOnlyUrgentOnesAreAdded(t *testing.T) {
+	x := serving(t)
+	for i := range maxAlerts / 2 {
+		key := fmt.Sprint("volume-", i)
+		x.hear(opened(key, startMs))
+		x.s.Problems = append(x.s.Problems, report.Problem{Key: key})
+	}
+	x.s.Problems = append(x.s.Problems, missingDisk, report.Problem{Key: "disk-2", Urgent: true})
+	x.expect(2*settleNs, "begin disk-2")
+}
+
+func TestWhichEarlierAlertsMakeAProblemARepeatedOne(t *testing.T) {
+	for name, c := range map[string]struct {
+		third *Alert
+		want  bool
+	}{
+		"a recent one":         {ended("disk-1", startMs), true},
+		"one of yesterday":     {ended("disk-1", startMs-dayMs), false},
+		"a withdrawn one":      {withdrawn(ended("disk-1", startMs)), false},
+		"one of a single node": {knownOnlyTo(2, ended("disk-1", startMs)), false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := serving(t, ended("disk-1", startMs-2), ended("disk-1", startMs-1), c.third)
+			x.show(missingDisk)
+			if m := x.expect(minute, "begin disk-1")[0]; strings.HasPrefix(m.What, "again and again") != c.want {
+				t.Errorf("the alert says %q", m.What)
+			}
+		})
+	}
+}
+
+func TestTheQuorumAlertOfANodeThatWasCutOffIsWithdrawn(t *testing.T) {
+	for name, c := range map[string]struct {
+		sent     int
+		pausedNs int64
+		want     bool
+	}{
+		"nobody has received it":       {0, 0, true},
+		"the operator has received it": {1, 0, false},
+		"this node's view is outdated": {0, settleNs, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := serving(t)
+			a := urgent(opened(report.QuorumKey, x.o.WallMs))
+			a.Sent[Webhook] = c.sent
+			x.o.NowNs += c.pausedNs
+			x.hear(a)
+			if got := x.Book().Alerts[0].Withdrawn; got != c.want {
+				t.Errorf("it is withdrawn: %v", got)
+			}
+		})
+	}
+}
