@@ -140,3 +140,28 @@ func TestAnAddedMemberKeepsTheSameSetsForAMonth(t *testing.T) {
 		t.Error(why)
 	}
 }
+
+func TestOnlyAJoiningMemberIsLeftOutOfASet(t *testing.T) {
+	for name, c := range map[string]struct {
+		joining, hasPoint bool
+		state             State
+		offers            int
+	}{
+		"its first transfer is running":       {true, false, Running, 1},
+		"its first transfer has arrived":      {true, true, Running, 2},
+		"the other side has removed it since": {true, true, PeerGone, 1},
+		"it had joined before that removal":   {false, true, PeerGone, 2},
+	} {
+		views := members(Primary, func(first, added *View) {
+			first.Members, first.Vote = 1, changed
+			added.Members, added.Added, added.Joining, added.State = 1, true, c.joining, c.state
+			if !c.hasPoint {
+				added.Base = Point{}
+			}
+		})
+		g, ops := groupOfViews(views...)
+		if _, err := g.Tend(views); err != nil || !slices.Equal(*ops, slices.Repeat([]Op{OpOffer}, c.offers)) {
+			t.Errorf("%s: the requests are %v: %v", name, *ops, err)
+		}
+	}
+}
