@@ -64,7 +64,8 @@ func TestKeysAreEqualOnlyIfTheyGiveTheSameReplies(t *testing.T) {
 	hashed, _ := ParseKey(strings.Replace(exampleKey, ":00", ":01", 1))
 	same(t, key.Equal(again), true)
 	same(t, Key{}.Equal(Key{}), true)
-	for name, other := range map[string]Key{"another secret": NewKey([32]byte{1}), "another hash": hashed, "no key": {}} {
+	others := map[string]Key{"another secret": NewKey([32]byte{1}), "another hash": hashed, "no key": {}}
+	for name, other := range others {
 		if key.Equal(other) || other.Equal(key) {
 			t.Errorf("%s equals the key", name)
 		}

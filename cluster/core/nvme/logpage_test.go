@@ -77,8 +77,8 @@ func TestMalformedPages(t *testing.T) {
 }
 
 func TestAHostReadsEachPropertyOfAVolumeEntry(t *testing.T) {
-	for _, want := range []VolumeEntry{{NQN: "nqn.volume", Name: "db", Address: "e7.1", Serial: "1", NGUID: [16]byte{2}},
-		{NeedsKey: true}, {InUse: true}} {
+	named := VolumeEntry{NQN: "nqn.volume", Name: "db", Address: "e7.1", Serial: "1", NGUID: [16]byte{2}}
+	for _, want := range []VolumeEntry{named, {NeedsKey: true}, {InUse: true}} {
 		got, err := ParseVolumeEntry(want.Data())
 		same(t, err, nil)
 		same(t, got, want)

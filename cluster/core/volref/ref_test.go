@@ -14,8 +14,8 @@ import (
 func shelf() iter.Seq2[*membership.Volume, Volume] {
 	s := &membership.State{Shelf: 7}
 	for slot, name := range []string{"logs", "db", "E7.1", "e7.9", "1", "e7.0"} {
-		v := &membership.Volume{Name: name, Slot: membership.Slot(slot), Data: &raid.Volume{ID: raid.VolumeID(10 + slot)}}
-		s.Volumes = append(s.Volumes, v)
+		data := &raid.Volume{ID: raid.VolumeID(10 + slot)}
+		s.Volumes = append(s.Volumes, &membership.Volume{Name: name, Slot: membership.Slot(slot), Data: data})
 	}
 	s.Volumes[0].Identity.Serial = "db"
 	s.Volumes[1].Identity.Serial = "CL01"

@@ -127,8 +127,8 @@ func TestDiscoveryTellsASecondMachineOfTheFirst(t *testing.T) {
 
 func TestASessionOfAnotherAttachmentIsNoRival(t *testing.T) {
 	for name, change := range map[string]func(*target.Attachment){
-		"the host was attached again": func(a *target.Attachment) { a.Index++ },
-		"another host":                func(a *target.Attachment) { a.Host, a.HostNQN, a.HostName = 3, "nqn.web3", "web3" },
+		"attached again": func(a *target.Attachment) { a.Index++ },
+		"another host":   func(a *target.Attachment) { a.Host, a.HostNQN, a.HostName = 3, "nqn.web3", "web3" },
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)

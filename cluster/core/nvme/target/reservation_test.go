@@ -54,13 +54,13 @@ func TestARegisterOnAnAbandonedPathIsNotSubmitted(t *testing.T) {
 }
 
 func TestReportsReturnTheirData(t *testing.T) {
-	reservation := &membership.Reservation{Generation: 3}
+	held := &membership.Reservation{Generation: 3}
 	hosts := bytes.Repeat([]byte{' '}, nvme.DataBytesMax)
 	for action, c := range map[membership.ReservationAction]struct {
 		result hostio.Result
 		want   []byte
 	}{
-		membership.ReservationReport: {hostio.Result{Reservation: reservation}, nvme.ReservationReport(reservation, 64)},
+		membership.ReservationReport: {hostio.Result{Reservation: held}, nvme.ReservationReport(held, 64)},
 		membership.ReservationHosts:  {hostio.Result{Hosts: &hostio.Hosts{}, Data: hosts}, hosts},
 	} {
 		w, p := registered(t)
