@@ -142,3 +142,82 @@ func TestVolumeIOFollowsAHandoff(t *testing.T) {
 		t.Errorf("%+v, want %+v", got, want)
 	}
 }
+
+// Each disk has 10 GiB, and the first three hold 1 GiB each.
+func TestWhichDisksCountAsCapacity(t *testing.T) {
+	check(t, func(w *scene) string {
+		c := Judge(w.View).Capacity
+		return fmt.Sprintf("%d GiB at %s", c.UsableBytes/gib, c.Layout)
+	}, []situation{
+		{"all", unchanged, "^26 GiB at 2+1"},
+		{"an empty disk that is away", func(w *scene) { w.kill(4) }, "^26 GiB"},
+		{"a failed disk that will be replaced", func(w *scene) { w.fail(3) }, "^26 GiB"},
+		{"not an empty disk that has failed", func(w *scene) { w.fail(4) }, "^20 GiB"},
+		{"not a disk that is being evacuated", func(w *scene) { w.disk(4).Evacuating = true }, "^20 GiB"},
+		{"no disk", func(w *scene) {
+			for i := range w.State.Disks {
+				w.State.Disks[i].Evacuating = true
+			}
+		}, "^2 GiB"},
+		{"the most common layout", func(w *scene) {
+			w.serve(1, 1)
+			w.serve(1, 1)
+		}, "at 1+1"},
+		{"not the newest layout", func(w *scene) {
+			w.another()
+			w.serve(1, 1)
+		}, "at 2+1"},
+	})
+}
+
+func TestWhetherAFailedDiskCouldBeRebuilt(t *testing.T) {
+	read := func(w *scene) string {
+		s := fullStatus(w.View)
+		r := s.Classes.Of(membership.ClassSSD, s.Capacity).Rebuild
+		return fmt.Sprintf("%s; %s; %v", r.Summary(), r.Text(), r.Volumes)
+	}
+	check(t, read, []situation{
+		{"yes", unchanged, "^a failed disk could be rebuilt; a failed disk could be rebuilt on the other disks"},
+		{"a lost disk without data does not count", func(w *scene) {
+			w.addDisk(4)
+			w.fail(5)
+		}, "^a failed disk could be rebuilt;"},
+		{"no other disk", func(w *scene) { w.fail(4) }, "only once it is replaced;|no spare capacity (|[e7.1]"},
+		{"a retiring node that is down is lost", func(w *scene) {
+			w.kill(3)
+			w.node(3).Draining, w.node(3).Retires = true, true
+		}, "^another failed disk"},
+		{"a detached disk is not lost", func(w *scene) {
+			w.kill(3)
+			w.disk(3).State = membership.DiskDetached
+		}, "^a failed disk"},
+		{"no parity", func(w *scene) {
+			w.serve(1, 0, 1)
+			w.serve(1, 0, 1)
+		}, "^a failed disk could not be rebuilt: see|not be rebuilt: e7.2 (1+0) has no redundancy; [e7.2 e7.3]"},
+		{"only in another class", func(w *scene) { w.twoClasses(false) },
+			"^no spare capacity: see clade df; no spare capacity: if disk 1 failed"},
+		{"a lack of parity outweighs that", func(w *scene) {
+			w.serve(1, 0, 2)
+			w.serve(1, 0, 3)
+			w.twoClasses(false)
+		}, "e7.2 (1+0) has no redundancy"},
+		{"in its own class", func(w *scene) {
+			w.addDisk(4)
+			w.twoClasses(false)
+		}, "^a failed disk could be rebuilt;"},
+	})
+	pending := Rebuild{Pending: true}
+	expect(t, pending.Summary(), "^still checking")
+}
+
+func TestTheRebuildVerdictFollowsTheCluster(t *testing.T) {
+	w, watch := newScene(t), &MoveWatch{}
+	for _, possible := range []bool{true, false} {
+		s := Judge(w.View)
+		if watch.Add(w.View, s); s.Capacity.Rebuild.Possible != possible {
+			t.Errorf("with %d disks: %+v", len(s.Disks), s.Capacity.Rebuild)
+		}
+		w.cluster.Apply(1, &membership.DiskRemove{Disk: 4})
+	}
+}

@@ -101,3 +101,46 @@ func TestAClassThatLacksAMachineIsNotCalledFull(t *testing.T) {
 		t.Errorf("%+v", s.Alerts())
 	}
 }
+
+func TestClassesAreShownOnlyIfTheyMatter(t *testing.T) {
+	for classes, want := range map[string]bool{
+		"": false, ",ssd": false, "ssd,ssd": false, "hdd": false, "fast": true, "ssd,hdd": true,
+	} {
+		var disks Classes
+		for class := range strings.SplitSeq(classes, ",") {
+			disks = append(disks, DiskStatus{Class: membership.DiskClass(class)})
+		}
+		if disks.Matter() != want || len(disks.Disks("")) > 0 {
+			t.Errorf("%q: %t; disks without a class: %v", classes, disks.Matter(), disks.Disks(""))
+		}
+	}
+}
+
+func TestClassesInTheStatus(t *testing.T) {
+	unlike := func(w *scene, detected membership.Detection) {
+		w.disk(1).Unlike, w.disk(1).Hardware.Detected = membership.ClassHDD, detected
+	}
+	read := func(w *scene) string {
+		s := Judge(w.View)
+		return listing(s) + w.plainJSON(s.Classes)
+	}
+	check(t, read, []situation{
+		{"one class has the cluster's capacity", func(w *scene) { w.disk(4).Class = membership.ClassSSD }, "null$"},
+		{"a volume of any class counts where it is", func(w *scene) {
+			w.vol(1).Choice.Class.Name = membership.ClassAny
+		},
+			"provisioned_bytes:2147483648"},
+		{"a migration into the class is running", func(w *scene) {
+			w.disk(3).Class, w.vol(1).Choice.Moves = membership.ClassHDD, true
+		}, "!volume-1-class"},
+		{"a replacement's class is guessed", func(w *scene) {
+			unlike(w, membership.Detection{Class: "hdd", Guessed: true})
+		},
+			"[disk-1-class choice]|(a guess)"},
+		{"it is known", func(w *scene) { unlike(w, membership.Detection{Class: "hdd"}) }, "disk-1-class|!guess"},
+		{"an operator has corrected the guess", func(w *scene) {
+			unlike(w, membership.Detection{Class: "ssd", Guessed: true})
+		},
+			"disk-1-class|!guess"},
+	}, func(w *scene) { w.twoClasses(true) })
+}

@@ -64,3 +64,19 @@ func TestTimeLeftFollowsTheSlowestNode(t *testing.T) {
 		}
 	}
 }
+
+func TestEachDiskHasItsOwnTimeLeft(t *testing.T) {
+	var p FillRates
+	resync := func(fast int) []VolumeStatus {
+		return []VolumeStatus{{ID: 1,
+			Resync: []raid.ResyncStatus{{Disk: 5, Done: fast, Total: 100}, {Disk: 6, Total: 100}}}}
+	}
+	if got := p.Fillings(1e9, resync(0)); got[0].LeftNs != 0 {
+		t.Errorf("before any measurement: %+v", got)
+	}
+	p.Step(1e9, resync(0))
+	p.Step(2e9, resync(10))
+	if got := p.Fillings(2e9, resync(10)); (got[0].LeftNs+5e8)/1e9 != 9 || got[1].LeftNs != 0 {
+		t.Errorf("only disk 5 has made progress: %+v", got)
+	}
+}

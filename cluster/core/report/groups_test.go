@@ -92,3 +92,26 @@ func TestAGroupOfSeparatelyReplicatedVolumesHasAWarning(t *testing.T) {
 		}
 	}
 }
+
+// groupSnapshot adds a group snapshot named s, whose only member is e7.1.
+func (w *scene) groupSnapshot(kind membership.SetKind, lost bool) {
+	w.State.Groups.Sets = append(w.State.Groups.Sets, &membership.Set{Group: 1, Name: "s", Kind: kind,
+		Members: []membership.SetMember{{Vol: 1, Lost: lost}}})
+}
+
+func TestTheSnapshotsOfAGroup(t *testing.T) {
+	read := func(w *scene) string { return firstGroup(w) + reported()(w) }
+	check(t, read, []situation{
+		{"a complete one", func(w *scene) { w.groupSnapshot(membership.SetManual, false) },
+			"snapshot_count:1,incomplete_count:0|healthy []"},
+		{"one has lost a member", func(w *scene) { w.groupSnapshot(membership.SetManual, true) },
+			"incomplete_count:1|[groups-incomplete notice]|delete-snapshot vm@s"},
+		{"an incomplete one of a backup", func(w *scene) { w.groupSnapshot(membership.SetBackup, true) }, "healthy []"},
+		{"a recovery point", func(w *scene) { w.groupSnapshot(membership.SetPoint, false) }, "snapshot_count:0"},
+		{"an empty group takes none", func(w *scene) {
+			g := w.State.Groups.All[0]
+			g.Volumes, g.Schedule.Hourly = nil, 1
+		}, "schedule_overdue:false"},
+		{"the group has its member's health", func(w *scene) { w.stale(3) }, "health:degraded"},
+	}, func(w *scene) { w.group(1) })
+}

@@ -139,3 +139,72 @@ func TestALargeClusterPlansTheSameRebuildOnceASecond(t *testing.T) {
 		}
 	}
 }
+
+func TestWhenTheRebuildOfALostDiskIsAnnounced(t *testing.T) {
+	twoLost := func(w *scene) {
+		w.racks("-------", 2, 2, 1, 2, 3, 4)
+		w.fail(3, 4)
+	}
+	sparesInUse := func(w *scene) {
+		twoLost(w)
+		w.serve(2, 1, 5, 6, 7)
+	}
+	check(t, reportedWithMoves("rebuild", "unhealed"), []situation{
+		{"a disk with data", func(w *scene) { w.fail(3) }, "[rebuild info]|30 minutes|disk evacuate 3 ("},
+		{"a leader of an older release", func(w *scene) {
+			w.fail(3)
+			w.said(1).Settings = nil
+		}, "30 minutes"},
+		{"an empty disk is not listed", func(w *scene) {
+			w.addDisk(4)
+			w.fail(3, 5)
+		}, "the rebuild of disk 3 ("},
+		{"a failed disk of a running node has no destination", func(w *scene) {
+			w.fail(3)
+			w.kill(4)
+		}, "[rebuild-blocked info]|disk replace 3 PATH"},
+		{"it has begun", func(w *scene) {
+			w.fail(3)
+			w.disk(3).Rebuilding = true
+		}, "[]"},
+		{"an operator has begun it", func(w *scene) {
+			w.fail(3)
+			w.evacuate(3)
+		}, "[]"},
+		{"migrations are paused", func(w *scene) {
+			w.fail(3)
+			w.State.Moving.Stopped = true
+		}, "[]"},
+		{"there is no leader", func(w *scene) {
+			w.fail(3)
+			w.Leader = 0
+		}, "[]"},
+		{"many disks, and spares", twoLost, "[rebuild info]|likewise for the other disks"},
+		{"many disks, and no spare", sparesInUse, "[unhealed info]|more than a quarter"},
+		{"many disks, and an unusable spare", func(w *scene) {
+			sparesInUse(w)
+			w.addDisk(5)
+			w.addDisk(5)
+			w.fail(8)
+			w.evacuate(9)
+		}, "[unhealed info]"},
+		{"many disks, and a spare that does not fit", func(w *scene) {
+			sparesInUse(w)
+			w.disk(7).Node = 6
+			w.addDisk(1)
+			w.addDisk(1)
+			w.fail(9)
+		}, "[unhealed info]"},
+	})
+}
+
+func TestARebuildIsDueWhenItsDelayHasPassed(t *testing.T) {
+	w, watch := newScene(t), &MoveWatch{}
+	for _, want := range []string{"[]", "in about 30 minutes", "is about to start"} {
+		s := Judge(w.View)
+		watch.Add(w.View, s)
+		expect(t, listing(s, "rebuild"), want)
+		w.fail(3)
+		w.wait(30 * minuteNs)
+	}
+}

@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
+	"clade/membership"
 )
 
 func TestReplicationProblems(t *testing.T) {
@@ -60,4 +62,90 @@ func TestAReplicaInATransferIsNoInterruptedCopy(t *testing.T) {
 	if len(s.Notices) > 0 {
 		t.Errorf("%+v", s.Notices)
 	}
+}
+
+func TestAdviceForAReplica(t *testing.T) {
+	lag := func(w *scene) { w.side(1).SyncedMs -= 3600_000 }
+	check(t, reported(), []situation{
+		{"before its first point", func(w *scene) { w.side(1).Complete = false }, "[]"},
+		{"the first point is late", func(w *scene) {
+			lag(w)
+			w.side(1).Complete, w.side(1).Receiving, w.side(1).Full = false, true, true
+		}, "[replication-1]|no recovery point has arrived yet: a full transfer"},
+		{"a further point is late", func(w *scene) {
+			lag(w)
+			w.side(1).Receiving = true
+		}, "[replication-1]|--mbps"},
+		{"late, but in the trash", func(w *scene) {
+			lag(w)
+			w.vol(1).Trash = &membership.Trash{}
+		}, "[]"},
+		{"a demotion has advice, but is no problem", func(w *scene) { w.side(1).State = replication.NoPrimary }, "[]"},
+		{"its primary is gone", func(w *scene) { w.side(1).State = replication.PeerGone },
+			"replica e7.1 (v1) is no longer updated|promote e7.1 --force"},
+		{"stopped before its first point", func(w *scene) {
+			w.side(1).Stopped, w.side(1).Complete, w.side(1).Points = true, false, 0
+		}, "so delete it|!promote"},
+		{"stopped with points of an incomplete set", func(w *scene) {
+			w.side(1).Stopped, w.side(1).Complete = true, false
+		}, "promote e7.1 --force|!so delete it"},
+		{"lost blocks", func(w *scene) { w.report(1).Scrub.Lost = 2 }, "[volume-1-lost]|replication resync e7.1"},
+		{"lost blocks only in its history", func(w *scene) {
+			w.report(1).Scrub.Lost = 2
+			w.tellLink(LinkNews{CheckedLost: 2})
+		}, "[volume-1-lost notice]|newest recovery point is readable"},
+		{"the check has found damage", func(w *scene) {
+			w.report(1).Scrub.Lost, w.side(1).Damaged = 2, true
+			w.tellLink(LinkNews{CheckedLost: 2})
+		}, "[volume-1-lost]"},
+	}, asReplica)
+}
+
+func TestAdviceForAPrimary(t *testing.T) {
+	promotedAlone := func(w *scene) {
+		w.thin(1).Promoted, w.vol(1).Pool.CopyOf = true, membership.UUID{7}
+		w.tell(PeerNews{}, LinkNews{})
+	}
+	after := func(change func(*scene)) func(*scene) {
+		return func(w *scene) {
+			promotedAlone(w)
+			change(w)
+		}
+	}
+	check(t, reported(), []situation{
+		{"its replica is gone", func(w *scene) { w.side(1).State = replication.PeerGone },
+			"[replication-1]|is no longer replicated|replication start e7.1"},
+		{"its replica needs a resync", func(w *scene) { w.side(1).State = replication.NeedsResync }, "needs a resync"},
+		{"lost blocks", func(w *scene) { w.report(1).Scrub.Lost = 2 }, "[volume-1-lost]|from a backup|!resync"},
+		{"promoted in an outage", promotedAlone, "[replication-unscheduled notice]|promote e7.1 --schedule"},
+		{"promoted into a split brain", after(func(w *scene) { w.side(1).State = replication.SplitBrain }),
+			"[replication-1 urgent, replication-unscheduled notice]|resync VOLUME"},
+		{"its peer is back", after(func(w *scene) { w.tellLink(LinkNews{}) }), "[]"},
+		{"it has a schedule", after(func(w *scene) { w.thin(1).Schedule.Hourly = 1 }), "[]"},
+		{"its group has a schedule", after(func(w *scene) {
+			g := w.group(1)
+			g.Schedule.Hourly, g.TakenMs = 1, w.WallMs
+		}), "[]"},
+		{"it is a replica again", after(func(w *scene) { w.side(1).Role = replication.Replica }), "[]"},
+		{"it is the original after a failback", after(func(w *scene) { w.vol(1).Pool.CopyOf = membership.UUID{} }),
+			"[]"},
+		{"it is a received copy", after(func(w *scene) { w.thin(1).Promoted = false }), "[]"},
+		{"it is a local copy", after(func(w *scene) { w.vol(1).Pool.CopyFrom = 9 }), "[]"},
+	}, asPrimary)
+}
+
+func TestBothSidesOfALinkAreNamed(t *testing.T) {
+	volume := &api.Replication{Address: "e7.1", Peer: "dr", PeerVolume: "e9.20"}
+	member := &api.Replication{Address: "e7.1", Peer: "dr", PeerVolume: "e9.20", Group: "vm", PeerGroup: "vm"}
+	renamed := &api.Replication{Peer: "dr", Group: "vm", PeerGroup: "vm2"}
+	checkWordings(t, []wording{
+		{"a member", FarSide(member), "^e9.20 on dr$"},
+		{"a group", FarSide(renamed), "^group vm2 on dr$"},
+		{"a group that is starting", FarSide(&api.Replication{Group: "vm"}), "^the group on"},
+		{"a command for a volume's peer", PeerCommand(volume, "promote"), "promote e9.20$"},
+		{"a command for a group's peer", PeerCommand(renamed, "promote"), "promote --group vm2$"},
+		{"a command for either side of a group", eitherSide(member, "resync"), "--group vm$"},
+		{"the sides have different names", eitherSide(renamed, "resync"), "--group GROUP$"},
+		{"a negative lag", SecondsText(-90), "^-1m30s$"},
+	})
 }

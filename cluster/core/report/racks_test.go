@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -216,4 +217,113 @@ func TestNotesAfterARelabelling(t *testing.T) {
 	if got := noticeText(s, "volume-2-class"); got != "" {
 		t.Errorf("each volume has its own note: %s", got)
 	}
+}
+
+func TestTheStatusOfRacks(t *testing.T) {
+	check(t, shown(func(s *Status) any { return s.Racks }), []situation{
+		{"none is named", unchanged, "^null$"},
+		{"some are named", func(w *scene) { w.cluster.SetRacks("aa-b") },
+			"name:a,state:up,nodes:[1,2],votes:2|name:b,state:up,nodes:[4],votes:0|unnamed|!preferred|!winner"},
+		{"one is preferred, and has won", func(w *scene) {
+			w.cluster.SetRacks("aabb")
+			w.State.Rooms = membership.Rooms{Preferred: "b", Winner: "b"}
+		}, "preferred:true,winner:true}]$"},
+	})
+	_, err := Racks(nil).Find("a")
+	expect(t, fmt.Sprint(err), "no rack has been named")
+}
+
+func TestProblemsOfAWholeRack(t *testing.T) {
+	const retire = "clade node retire"
+	check(t, reported(), []situation{
+		{"down, with data", func(w *scene) { w.kill(3, 4) }, "rack-c|" + retire + " n3, and likewise"},
+		{"down, with one node", func(w *scene) { w.kill(2) }, "rack-b|" + retire + " n2 ("},
+		{"down, without data", func(w *scene) { w.kill(5) }, "rack-d|!" + retire},
+		{"down, and being evacuated", func(w *scene) {
+			w.kill(2)
+			w.disk(2).Evacuating = true
+		}, "rack-b|!" + retire},
+		{"its machine is an effect, whose nodes are its effects", func(w *scene) {
+			w.cluster.SetMachines("abccd")
+			w.kill(3, 4)
+		}, "machine-3 from rack-c|node-3 from machine-3"},
+		{"a machine without a rack is only a node", func(w *scene) {
+			w.cluster.SetRacks("abcc-")
+			w.kill(5)
+		}, "[node-5]"},
+		{"without a leader, it may only be cut off", func(w *scene) { w.isolate() }, "!rack-"},
+		{"its node is leaving", func(w *scene) { w.node(5).Draining, w.node(5).Leaving = true, true }, "!rack-d"},
+		{"its node retires", func(w *scene) { w.node(5).Draining, w.node(5).Retires = true, true }, "!rack-d"},
+		{"a leaving node needs no rack", func(w *scene) { w.node(5).NeedsRack, w.node(5).Leaving = true, true }, "[]"},
+		{"nor does a retiring one", func(w *scene) { w.node(5).NeedsRack, w.node(5).Retires = true, true }, "[]"},
+	}, func(w *scene) { w.racks("abccd", 2, 1, 1, 2, 3) })
+}
+
+func TestACutBetweenTwoRooms(t *testing.T) {
+	cut := func(w *scene) {
+		w.cut(1, 2)
+		w.stale(2)
+	}
+	check(t, reported(), []situation{
+		{"it explains the rest", cut,
+			"[apart-1-2 from racks-cut, racks-cut, volume-1 from racks-cut]|rack a continues, and serves 1 of 1"},
+		{"a volume is not served", func(w *scene) {
+			cut(w)
+			w.stall(1)
+		}, "serves 0 of 1"},
+		{"a volume is still in the other room", func(w *scene) {
+			cut(w)
+			w.State.Rooms.Winner = "b"
+		}, "rack b continues, and serves 0 of 1"},
+		{"it has ended", unchanged, "[]"},
+	}, func(w *scene) {
+		w.racks("abW", 1, 1)
+		w.State.Rooms.Winner = "a"
+	})
+}
+
+func TestAdviceForShardsThatShareARack(t *testing.T) {
+	relabel := func(racks string, k, m int, then func(*scene)) func(*scene) {
+		return func(w *scene) {
+			w.racks(strings.Repeat("-", len(racks)), k, m, raid.DiskSet{1, 2, 3, 4}[:k+m]...)
+			w.cluster.SetRacks(racks)
+			then(w)
+		}
+	}
+	perRack := func(limit int) func(*scene) { return func(w *scene) { w.vol(1).Choice.PerRack = limit } }
+	check(t, reported("rack", "two-"), []situation{
+		{"two racks have one notice about the quorum", relabel("ab", 1, 1, unchanged), "[two-racks choice]"},
+		{"also with several nodes on a machine", relabel("aabb", 2, 2, onMachines("aabb")), "two-racks|!two-machines"},
+		{"only the rack with most votes is named", relabel("abb", 1, 1, unchanged), "if rack b fails"},
+		{"they could be spread further", relabel("aabcd", 2, 2, unchanged),
+			"[shards-share-racks choice]|domain e7.1 rack"},
+		{"the other rack has no disk", relabel("aabcd", 2, 2, func(w *scene) {
+			w.cluster.Must(1, &membership.DiskRemove{Disk: 5})
+		}), "[]"},
+		{"no parity claims nothing", relabel("aabc", 2, 0, unchanged), "[]"},
+		{"they are being moved apart", relabel("aabc", 2, 1, func(w *scene) { w.vol(1).Separating = true }), "[]"},
+		{"a lost tolerance is reported once", relabel("aabc", 2, 1, func(w *scene) {
+			w.vol(1).Choice.SurvivedRack = true
+		}),
+			"[volume-1-rack]|To accept the risk"},
+		{"the leader spreads them", relabel("aabc", 2, 1, perRack(1)), "spread automatically"},
+		{"its limit is what it has", relabel("aabcd", 2, 2, perRack(2)), "domain e7.1 rack"},
+		{"its limit is above its parity", relabel("aaabc", 2, 1, perRack(2)), "domain e7.1 rack"},
+		{"its limit cannot be met", relabel("aabb", 2, 1, perRack(1)), "add machines in another rack"},
+		{"its layout is changing", relabel("aabc", 2, 1, func(w *scene) {
+			w.vol(1).Choice.Layout = raid.Layout{K: 1, M: 1}
+		}),
+			"wait until its layout"},
+		{"it is getting more parity", relabel("aabc", 2, 1, func(w *scene) { w.vol(1).Choice.Parity = 2 }),
+			"wait until its layout"},
+		{"an operator has chosen its disks", relabel("aabc", 2, 1, func(w *scene) {
+			w.vol(1).Choice.Disks = raid.DiskSet{1, 2, 3}
+		}), "--disks LIST"},
+		{"no class has enough racks", relabel("aabb", 2, 1, func(w *scene) { w.twoClasses(true) }),
+			"add machines in another rack"},
+		{"several volumes", func(w *scene) {
+			w.another()
+			w.cluster.SetRacks("aabc")
+		}, "-> for e7.1, to spread"},
+	})
 }

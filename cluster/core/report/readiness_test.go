@@ -48,3 +48,13 @@ func TestALostDiskCountsUntilItIsRebuilt(t *testing.T) {
 		t.Errorf("after the rebuild: %v", err)
 	}
 }
+
+func TestASuccessorIsReadyOnceItHasTheVote(t *testing.T) {
+	for _, voter := range []raid.NodeID{1, 2} {
+		s := &membership.State{Nodes: []membership.Node{{ID: 1, Successor: 2}, {ID: 2}},
+			Voters: membership.Voters{Cur: []raid.NodeID{voter}}}
+		if err := CaughtUp(s, 2, nil); (err == nil) != (voter == 2) {
+			t.Errorf("node %d votes: %v", voter, err)
+		}
+	}
+}

@@ -108,3 +108,17 @@ func TestCapacityIsTheSameOnEveryRoute(t *testing.T) {
 		}
 	}
 }
+
+// The progress of a migration depends on the plan for all volumes.
+func TestAMigratingVolumeIsNotJudgedAlone(t *testing.T) {
+	for _, migrating := range []bool{false, true} {
+		w := newScene(t)
+		w.another()
+		w.group(1, 2)
+		w.another()
+		w.vol(1).Choice.Moves = migrating
+		if w.Select([]string{"v1"}); w.Partial() == migrating || (len(w.State.Volumes) == 2) == migrating {
+			t.Errorf("migrating is %t: %d volumes are selected", migrating, len(w.State.Volumes))
+		}
+	}
+}

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -108,4 +109,62 @@ func TestAddressAdviceFitsTheCluster(t *testing.T) {
 			t.Errorf("a retired shelf, used %t: %q", used, got)
 		}
 	}
+}
+
+// withShelves returns the status of a cluster whose shelves, numbered from 7, have some states.
+func withShelves(states ...string) *Status {
+	s := &Status{FeatureLevel: membership.MaxFeatureLevel, Shelf: 7}
+	for i, state := range states {
+		s.Shelves = append(s.Shelves, api.Shelf{Number: 7 + i, State: state, Slots: &api.SlotRange{}})
+	}
+	return s
+}
+
+func TestWhichSlotIsChosen(t *testing.T) {
+	const active, conflict, retired = api.ShelfActive, api.ShelfConflict, api.ShelfRetired
+	next := func(s *Status) string { return fmt.Sprint(SlotsOf(s).Next()) }
+	within := func(s *Status, newest membership.Slot) string {
+		s.NewestSlot, s.Volumes = newest, []VolumeStatus{{ID: 1, Slot: newest}}
+		return fmt.Sprint(SlotsOf(s).Within(10, 20))
+	}
+	older := SlotsOf(&Status{Shelf: 7, Volumes: []VolumeStatus{{ID: 1, Slot: 2}, {ID: 2, Slot: 9}}})
+	reserved, shared, full := withShelves(active, active), withShelves(retired), withShelves(retired)
+	reserved.Peers = []api.Peer{{Slots: &api.SlotRange{First: 0, Last: 9}}}
+	shared.Shelves[0].Message, full.Shelves[0].Used = "in use", membership.SlotsPerShelf
+	checkWordings(t, []wording{
+		{"an older release reports no shelves", fmt.Sprint(older.Rotate()) + " " + older.Address(10),
+			"^10 <nil> e7.10"},
+		{"the status lacks a shelf", older.Address(256), "^slot 256$"},
+		{"after the slots of a peer", next(reserved), "^10 "},
+		{"the node explains a conflict on the only shelf", next(withShelves(conflict)), "^1 <nil>"},
+		{"a conflict is avoided", next(withShelves(conflict, active)), "^256 <nil>"},
+		{"all shelves have conflicts", next(withShelves(conflict, conflict)), "no active shelf|to add a shelf"},
+		{"the only shelf is retired", next(withShelves(retired)), "no active shelf|clade shelf add 7"},
+		{"and is used by another cluster", next(shared), "to add a shelf"},
+		{"and is full", next(full), "to add a shelf"},
+		{"a shelf is being added", next(withShelves(retired, api.ShelfClaiming)), "being added"},
+		{"the only shelf is full", next(withVolumes(t, 0, 255)), "all slots from 1 to 254"},
+		{"all shelves are full", next(withVolumes(t, 1, 510)), "no active shelf|to add a shelf"},
+		{"a range on one shelf begins with its first slot", within(withShelves(active), 12), "^10 "},
+		{"on several shelves it rotates", within(withShelves(active, active), 12), "^13 "},
+		{"the newest slot is below the range", within(withShelves(active, active), 3), "^10 "},
+		{"the newest slot is above the range", within(withShelves(active, active), 25), "^10 "},
+		{"a named slot beyond the only shelf", fmt.Sprint(older.Check(256)), "choose 0 to 254"},
+		{"a named slot beyond all shelves", fmt.Sprint(SlotsOf(reserved).Check(512)), "none of the cluster's shelves"},
+	})
+}
+
+func TestWhetherMoreSlotsAreComing(t *testing.T) {
+	coming := func(s *Status, auto bool, used int) string {
+		s.AutoShelves, s.Shelves[0].Used = auto, used
+		return fmt.Sprint(SlotsOf(s).Coming())
+	}
+	most := slices.Repeat([]string{api.ShelfActive}, membership.MaxShelves)
+	checkWordings(t, []wording{
+		{"no shelf is being added", coming(withShelves(api.ShelfActive), false, 0), "false"},
+		{"one is being claimed", coming(withShelves(api.ShelfClaiming, api.ShelfActive), false, 0), "true"},
+		{"automatically", coming(withShelves(api.ShelfActive), true, 0), "true"},
+		{"not beyond the last shelf", coming(withShelves(most...), true, 0), "false"},
+		{"not beyond the last volume", coming(withShelves(api.ShelfActive), true, membership.MaxVolumes), "false"},
+	})
 }

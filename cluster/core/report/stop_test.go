@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"slices"
 	"testing"
 
@@ -89,4 +90,154 @@ func TestAVolumeThatIsChangingItsOwnerCountsAsServed(t *testing.T) {
 	if stop := w.standing(status).stopping(holders...); !slices.Contains(stop.Volumes, status.Volumes[0].Address) {
 		t.Errorf("stopping two of its three nodes: %+v", stop)
 	}
+}
+
+// stopWarnings reads why nodes, machines and racks must not stop.
+func stopWarnings(w *scene) (text string) {
+	s := Judge(w.View)
+	add := func(name string, stop *StopStatus) {
+		if stop != nil {
+			text += cmp.Or(stop.Warning, name+" may stop") + ". "
+		}
+	}
+	for _, n := range s.Nodes {
+		add(n.Name, n.Stop)
+	}
+	for _, m := range s.Machines {
+		add("machine "+m.Name, m.Stop)
+	}
+	for _, r := range s.Racks {
+		add(r.Text(), r.Stop)
+	}
+	return text
+}
+
+func TestWarningsAgainstAStop(t *testing.T) {
+	rotting := membership.Repairs{Blocks: 100, Places: badPlacesMax}
+	clone := func(w *scene) {
+		w.serve(1, 1, 1, 4)
+		w.vol(2).Origin = &membership.Origin{Parent: 1}
+	}
+	relayed := func(w *scene) {
+		w.racks("----", 1, 1, 1, 2)
+		w.State.Voters.Cur, w.node(4).Witness = []raid.NodeID{1, 2, 3}, true
+		w.cut(1, 2)
+	}
+	check(t, stopWarnings, []situation{
+		{"none in a healthy cluster", unchanged, "^n1 may stop. n2 may stop. n3 may stop. n4 may stop. $"},
+		{"the last majority", func(w *scene) {
+			w.build(w.cluster.T, "-----")
+			w.kill(4, 5)
+		}, "do not stop n1 before n4 and n5 are back: that would stop the cluster|!n4 may|!stop n4"},
+		{"a node with data comes before an empty one", func(w *scene) { w.kill(3, 4) }, "n1 before n3 is back"},
+		{"a node that is about to stop counts as gone", func(w *scene) { w.node(3).Stop.Term = 1 },
+			"n1 before n3 is back|n3 may stop"},
+		{"its disks count as gone too", func(w *scene) {
+			w.State.Voters.Cur, w.node(3).Stop.Term = []raid.NodeID{1, 2, 4}, 1
+		}, "n1 before n3 is back"},
+		{"several volumes are being resynced", func(w *scene) {
+			w.another()
+			w.stale(3)
+		}, "n1 before 2 volumes are in sync: that would stop all 2 volumes|n3 may stop"},
+		{"a stopped volume is not waited for", func(w *scene) {
+			w.serve(2, 1, 1, 2, 3)
+			w.serve(1, 0, 1)
+			w.stale(3)
+			w.vol(2).Data.Owner, w.vol(3).Data.Owner = 0, 0
+		}, "n1 before e7.1 is in sync: that would stop e7.1 (v1)."},
+		{"a volume that cannot start needs no node", func(w *scene) {
+			w.stall(1)
+			w.stale(2, 3)
+		}, "n1 may stop"},
+		{"nor does one without an owner", func(w *scene) {
+			w.stall(1)
+			w.stale(3)
+			w.vol(1).Data.Owner = 0
+		}, "n1 may stop"},
+		{"a suspended volume needs no node", func(w *scene) {
+			w.report(1).Suspended = "why"
+			w.stale(3)
+		}, "n1 may stop"},
+		{"a clone stops with its parent", func(w *scene) {
+			clone(w)
+			w.stale(3)
+		}, "n2 before e7.1 is in sync: that would stop all 2 volumes|n4 may stop"},
+		{"a clone that is down already", func(w *scene) {
+			clone(w)
+			w.stale(3)
+			w.vol(2).Data.Owner = 0
+		}, "n2 before e7.1 is in sync: that would stop e7.1 (v1)."},
+		{"a clone of a safe parent", func(w *scene) {
+			clone(w)
+			w.serve(1, 0, 2)
+		}, "stopping n2 also stops e7.3 (v3)."},
+		{"the other nodes are leaving or witnesses", func(w *scene) {
+			w.node(2).Leaving, w.node(3).Leaving, w.node(4).Witness = true, true, true
+		}, "stopping n1 also stops e7.1|n2 may stop"},
+		{"the other nodes have no working SAN path", func(w *scene) {
+			w.path(2).Carrier, w.path(3).MTUOK, w.path(4).Carrier = false, false, false
+		}, "stopping n1 also stops e7.1"},
+		{"a witness relays between two voters", relayed, "n3 may stop"},
+		{"the relay has lost one of them", func(w *scene) {
+			relayed(w)
+			w.said(4).Peers = []raid.NodeID{2, 3}
+		}, "do not stop n3"},
+		{"the only relay must not stop", func(w *scene) {
+			w.racks("---", 1, 1, 1, 2)
+			w.cut(1, 2)
+		}, "n3 before n1 and n2 reach each other|n1 may stop"},
+		{"a connection that only one end reports", func(w *scene) {
+			w.racks("---", 1, 1, 1, 2)
+			w.said(1).Peers = []raid.NodeID{3}
+		}, "n3 before n1 and n2 reach each other"},
+		{"a connection that only the other end reports", func(w *scene) {
+			w.racks("---", 1, 1, 1, 2)
+			w.said(2).Peers = []raid.NodeID{3}
+		}, "n3 before n1 and n2 reach each other"},
+		{"a rotting disk under a volume that is down", func(w *scene) {
+			w.disk(2).Repairs, w.vol(1).Data.Owner = rotting, 0
+		}, "n1 may stop"},
+		{"a rotting disk that a volume depends on already", func(w *scene) {
+			w.disk(2).Repairs = rotting
+			w.stale(3)
+		}, "n4 may stop"},
+		{"an outage outweighs a rotting disk", func(w *scene) {
+			w.disk(2).Repairs = rotting
+			w.serve(1, 0, 1)
+		}, "stopping n1 also stops e7.2"},
+		{"a rotting disk that is gone is not waited for", func(w *scene) {
+			w.racks("-----", 2, 2, 1, 2, 3, 4)
+			w.disk(2).Repairs, w.disk(3).Repairs = rotting, rotting
+			w.fail(3)
+		}, "n1 before disk 2 is replaced"},
+		{"a machine with two shards", func(w *scene) { w.cluster.SetMachines("aabc") },
+			"stopping machine a also stops e7.1|machine b may stop"},
+		{"a machine that is down", func(w *scene) {
+			w.cluster.SetMachines("abcd")
+			w.kill(4)
+		}, "machine a may stop|!machine d"},
+		{"a rack that is down, and a machine without a rack", func(w *scene) {
+			w.cluster.SetRacks("ab-d")
+			w.kill(4)
+		}, "rack a may stop|machine n3 may stop|!rack d"},
+	})
+}
+
+// A rolling restart waits for HEALTHY, so that has to imply that the next node may stop.
+func TestAClusterIsNotHealthyWhileANodeIsNeeded(t *testing.T) {
+	check(t, reported(), []situation{
+		{"a node is about to stop", func(w *scene) { w.node(3).Stop.Term = 1 },
+			"degraded [node-1-needed, node-2-needed]|do not stop node n1 now"},
+		{"another problem says so already", func(w *scene) { w.kill(3) }, "[node-3]"},
+		{"waiting would not help", func(w *scene) { w.racks("-", 1, 0) }, "healthy []"},
+		{"two nodes do not reach each other", func(w *scene) { w.cut(2, 3) }, "[apart-2-3]|n2 can be reached at"},
+	})
+}
+
+func TestAnOutlineHasNoVerdictsWhileTheyMeanNothing(t *testing.T) {
+	check(t, func(w *scene) string { return w.plainJSON(Outline(w.View).Nodes) }, []situation{
+		{"a member has verdicts", unchanged, "stop:{may:true}"},
+		{"this node was removed", func(w *scene) { w.Self, w.State.NextNode = 5, 6 }, "!stop:"},
+		{"the site is switched off", func(w *scene) { w.switchOff(1) }, "!stop:"},
+	})
 }

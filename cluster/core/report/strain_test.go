@@ -126,3 +126,25 @@ func TestDroppedRequestsCountAsWaiting(t *testing.T) {
 		t.Errorf("hosts waited in %d intervals, want 2", got)
 	}
 }
+
+// These waits have problems of their own, or cannot be told from the counters.
+func TestWaitsThatAreNoStrain(t *testing.T) {
+	for name, change := range map[string]func(was, is *wire.Heartbeat){
+		"":                         func(_, _ *wire.Heartbeat) {},
+		"a volume has come":        func(was, _ *wire.Heartbeat) { was.Volumes = nil },
+		"a volume is suspended":    func(_, is *wire.Heartbeat) { is.Volumes[0].Suspended = "why" },
+		"a volume was suspended":   func(was, _ *wire.Heartbeat) { was.Volumes[0].Suspended = "why" },
+		"the node has a new term":  func(_, is *wire.Heartbeat) { is.Term += 2 },
+		"its counters began again": func(was, _ *wire.Heartbeat) { was.Load.ReadBytes = 1 },
+	} {
+		was := &wire.Heartbeat{Load: &wire.Load{}, Volumes: []wire.VolumeReport{{Vol: 1}}}
+		is := &wire.Heartbeat{Load: &wire.Load{Expired: 1}, Volumes: []wire.VolumeReport{{Vol: 1}}}
+		change(was, is)
+		var s Strain
+		s.Note(1e9, was, 50e6)
+		s.Note(3e9, is, 50e6)
+		if counted := s.Waited(3e9) > 0; counted != (name == "") {
+			t.Errorf("%q: counted is %t", name, counted)
+		}
+	}
+}
