@@ -84,6 +84,8 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 	case r.State == api.ReplicationStopped && r.Role == api.RolePrimary && r.Next != "":
 		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Title(), r.Message).
 			among("volumes are no longer replicated", v.Address)
+	case r.State == api.ReplicationStopped && r.Role == api.RolePrimary:
+		return // stopped on purpose, and its owner has yet to be told
 	case r.State == api.ReplicationStopped:
 		next := "to use it: " + LinkCommand(r, "promote", "--force") + "; otherwise: "
 		if r.Empty && r.Points == 0 {

@@ -115,6 +115,7 @@ func TestAdviceForAPrimary(t *testing.T) {
 	check(t, reported(), []situation{
 		{"its replica is gone", func(w *scene) { w.side(1).State = replication.PeerGone },
 			"[replication-1]|is no longer replicated|replication start e7.1"},
+		{"it is no replica to delete while its link ends", func(w *scene) { w.row(1).Stopped = true }, "[]"},
 		{"its replica needs a resync", func(w *scene) { w.side(1).State = replication.NeedsResync }, "needs a resync"},
 		{"lost blocks", func(w *scene) { w.report(1).Scrub.Lost = 2 }, "[volume-1-lost]|from a backup|!resync"},
 		{"promoted in an outage", promotedAlone, "[replication-unscheduled notice]|promote e7.1 --schedule"},
