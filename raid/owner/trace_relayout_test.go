@@ -29,6 +29,12 @@ const lastBlock = 4*BlocksPerRegion - 1
 // recoding is a volume with data at both ends that is being converted to layout k+m, on new disks
 // starting at D.
 func recoding(t testing.TB, k, m int) (*trace, *tracedOwner) {
+	tr := plannedRecoding(t, k, m)
+	return tr, tr.serve()
+}
+
+// plannedRecoding is recoding before the takeover that begins to copy.
+func plannedRecoding(t testing.TB, k, m int) *trace {
 	tr := newTrace21(t)
 	w := tr.serve()
 	for _, block := range []int{0, 1, 2, 3, lastBlock} {
@@ -49,7 +55,7 @@ func recoding(t testing.TB, k, m int) (*trace, *tracedOwner) {
 			Regions: v.Extents[0].As(v.Layout, v.Recoding.Layout).Regions})
 	}
 	tr.set(v)
-	return tr, tr.serve()
+	return tr
 }
 
 // restartOwner ends an owner's process. The next one has an empty cache.

@@ -37,6 +37,7 @@ type trace struct {
 	salvages  bool // as from feature level 16 on
 	noFloors  bool // as below feature level 15
 	distance  func(DiskID) Distance
+	configure func(*Config)
 	want      map[int]byte // by block: what the last acknowledged write left there
 }
 
@@ -56,7 +57,9 @@ type tracedOwner struct {
 	refuse  func(DiskRequest) bool // the disk says no
 	mute    func(*DiskReply) bool  // does not come back for now
 	shelve  func(VolumeCommand) bool
+	onSend  func(DiskRequest)
 	pending []VolumeCommand // proposed, not applied
+	offered []VolumeCommand // all proposals, applied or not
 	done    map[uint64]Completion
 	ended   []uint64 // tokens of done, in their order
 	forward []RolledForward
@@ -113,6 +116,9 @@ func (tr *trace) takeover() *tracedOwner {
 		ScrubNs: tr.scrubNs, Scrub: tr.scrub, Written: written, Distance: tr.distance}
 	if n := len(tr.owners); tr.memory && n > 0 {
 		cfg.Missed = tr.owners[n-1].o.Missed()
+	}
+	if tr.configure != nil {
+		tr.configure(&cfg)
 	}
 	w.o = New(cfg, v, tr.now)
 	w.o.SetFloor(tr.floor)
@@ -211,12 +217,16 @@ func (w *tracedOwner) turn() (moved bool) {
 	w.o.Tick(w.tr.now)
 	fx := w.o.Turn()
 	for _, r := range fx.Requests {
+		if w.onSend != nil {
+			w.onSend(r)
+		}
 		if l := w.wires[r.Env().Disk]; l != nil {
 			l.reqs = append(l.reqs, r)
 			moved = true
 		}
 	}
 	w.pending = append(w.pending, fx.Proposals...)
+	w.offered = append(w.offered, fx.Proposals...)
 	w.forward = append(w.forward, fx.Forward...)
 	w.events = append(w.events, fx.Events...)
 	for _, d := range fx.Done {

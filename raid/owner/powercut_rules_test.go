@@ -1,0 +1,205 @@
+package owner
+
+import (
+	"fmt"
+	"testing"
+
+	"clade/raid"
+)
+
+func TestWhoseAcknowledgementsATakeoverBelieves(t *testing.T) {
+	var c takeoverCase
+	witness := func() { c.disk[1].PeerAcks, c.disk[3].EndSeq = []raid.PeerAck{{Disk: 3, Seq: 5}}, 4 }
+	c.check(t, false, []takeoverRow{
+		{"a disk lacks what it has acknowledged", wipes3, witness},
+		{"it has it", keepsAll, func() { witness(); c.disk[3].EndSeq = 5 }},
+		{"it has lost the epoch", wipes3, func() { witness(); c.disk[3].EndSeq = 5; c.list(1, 0, 3) }},
+		{"a witness of an earlier epoch", keepsAll, func() { witness(); c.list(1, 0, 1) }},
+		{"a damaged witness", "keep [2 3], wipe [1], 5 to 5", func() { witness(); c.disk[1].Damaged = true }},
+	})
+}
+
+func TestWhenATakeoverWaitsForAMachineToBoot(t *testing.T) {
+	var c takeoverCase
+	late := func() {
+		c.salvages = true
+		c.disk[1].BootNow[0]++
+		c.silence(3)
+	}
+	c.check(t, false, []takeoverRow{
+		{"a disk was reopened", "wait", late},
+		{"for long", leavesOut3, func() { late(); c.waitedNs = bootWaitNs }},
+		{"before level 16", leavesOut3, func() { late(); c.salvages = false }},
+		{"no disk was reopened", leavesOut3, func() { late(); c.disk[1].BootNow[0]-- }},
+		{"it has joined since", leavesOut3, func() { late(); c.v.Member(1).Came = 3 }},
+		{"the absent disk is lost", leavesOut3, func() { late(); c.v.GoneForGood = raid.DiskSet{3} }},
+		{"a forced volume", leavesOut3, func() { late(); c.v.Forced = true }},
+		{"a recovered volume", leavesOut3, func() { late(); c.v.Unsure = true }},
+		{"a new volume", "keep [1 2], wipe [], 0 to 0", func() {
+			c.disk[1], c.disk[2], c.v.LastActive, c.v.Hist = &raid.Report{}, &raid.Report{}, 0, nil
+			late()
+		}},
+	})
+}
+
+func TestHowATakeoverContinuesASalvage(t *testing.T) {
+	var c takeoverCase
+	interrupted := func() { c.v.ParityFrom, c.v.Hist[0].End = 4, 9 }
+	blank := func() { c.disk[3] = &raid.Report{Damaged: true} }
+	c.check(t, false, []takeoverRow{
+		{"damaged disks stay", "keep [1 2 3], wipe [], 9 to 9", func() { interrupted(); c.disk[3].Damaged = true }},
+		{"a blank disk is wiped", "keep [1 2], wipe [3], 9 to 9", func() { interrupted(); blank() }},
+		{"not after a recovery", wipes3, func() { interrupted(); c.disk[3].Damaged, c.v.Unsure = true, true }},
+		{"a force keeps a blank disk", keepsAll, func() { blank(); c.v.Forced = true }},
+	})
+}
+
+func TestWhenBadBlocksCallForASalvage(t *testing.T) {
+	var c takeoverCase
+	flawed := func() { c.salvages, c.disk[1].BadBlocks, c.disk[3].Damaged = true, true, true }
+	c.check(t, false, []takeoverRow{
+		{"a disk would be rebuilt from them", "[1 3] behind", flawed},
+		{"before level 16", wipes3, func() { flawed(); c.salvages = false }},
+		{"the volume has holes", wipes3, func() { flawed(); c.v.Holes = true }},
+		{"the other disk is blank", wipes3, func() { flawed(); c.disk[3].Start, c.disk[3].InSyncList = 0, nil }},
+		{"no disk is wiped", keepsAll, func() { flawed(); c.disk[3].Damaged = false }},
+		{"the sources are good", wipes3, func() { flawed(); c.disk[1].BadBlocks = false }},
+		{"it was requested", fmt.Sprintf("keep [1 2 3], wipe [], %d to %[1]d", 5+salvageGap), func() {
+			flawed()
+			c.v.RewindTo, c.v.Salvage = c.v.Disks(), true
+		}},
+		{"damaged disks", "[2 3] behind", func() {
+			c.salvages, c.disk[2].Damaged, c.disk[3].Damaged = true, true, true
+		}},
+		{"beside a blank disk", "[2] behind", func() {
+			c.salvages, c.disk[2].Damaged, c.disk[3] = true, true, &raid.Report{Damaged: true}
+		}},
+		{"too few hold data", "wait", func() {
+			c.salvages, c.disk[1].Damaged = true, true
+			c.disk[2], c.disk[3] = &raid.Report{Damaged: true}, &raid.Report{Damaged: true}
+		}},
+	})
+}
+
+func TestWhichDisksASalvageKeeps(t *testing.T) {
+	var c takeoverCase
+	const all, without3 = "[1 2 3] from 6", "[1 2] from 6"
+	left := func() { c.stale(3, 4); c.list(2, 12, 1, 2) }
+	added := func() { c.disk[3], c.v.Member(3).Came = &raid.Report{Damaged: true}, 2 }
+	for _, x := range []takeoverRow{
+		{"all in-sync disks", all, func() {}},
+		{"a disk without the volume", without3, func() { c.disk[3] = nil }},
+		{"too few", "none", func() { c.silence(2, 3) }},
+		{"a forked volume", "none", func() { c.v.Fork.Disk = 1 }},
+		{"a damaged disk", "[1 2 3] from 3", func() { c.disk[3].Damaged, c.disk[3].Applied = true, 2 }},
+		{"a disk that left just before", "[1 2 3] from 5", left},
+		{"earlier", without3, func() { left(); c.list(2, 13, 1, 2) }},
+		{"in an earlier epoch", without3, func() { left(); c.list(1, 0, 3) }},
+		{"without a list", without3, func() { left(); c.disk[3].InSyncList = nil }},
+		{"whose resync has begun", without3, func() { left(); c.disk[3].InSyncList = c.disk[1].InSyncList }},
+		{"which awaits its wipe", without3, func() { c.stale(3, 0) }},
+		{"an image from before a migration", without3, func() {
+			c.disk[3].InSyncList.Places = raid.Places{Extents: 1, Moved: 9}
+		}},
+		{"lists that record no placement", all, func() { c.v.Moved = 9 }},
+		{"lists that record this placement", all, func() { c.disk[3].InSyncList.Places = c.v.Places() }},
+		{"a blank disk that was just added", "[1 2 3] from 1", added},
+		{"long ago", without3, func() { added(); c.list(2, 13, 1, 2) }},
+		{"for a migration", without3, func() { added(); c.v.Dests = make([]raid.DestShard, 1) }},
+		{"or by an earlier salvage", without3, func() { added(); c.v.Salvages = 1 }},
+		{"and no list dates it", without3, func() { added(); c.disk[1].InSyncList, c.disk[2].InSyncList = nil, nil }},
+	} {
+		c.reset()
+		x.prepare()
+		c.decision()
+		got := "none"
+		if kept := salvageChoice(c.v, c.reports, c.v.RewindCandidates()); kept != nil {
+			got = fmt.Sprint(kept.f, " from ", kept.parityFrom)
+		}
+		expect(t, x.name, got, x.want)
+	}
+}
+
+// Blocks are "x" for data or a matching parity, "y" for another parity, "!" for a bad block, and
+// "-" for a disk that is not in sync.
+func TestWhatASalvageDoesWithARow(t *testing.T) {
+	for _, c := range []struct {
+		name, row, want string
+		k               int
+		again           bool
+	}{
+		{name: "consistent", k: 2, row: "xxx", want: "xxx"},
+		{name: "an old parity", k: 2, row: "xxy", want: "xxR"},
+		{name: "a bad parity", k: 2, row: "xx!", want: "xxR"},
+		{name: "that stays bad", k: 2, row: "xx!", want: "xx!", again: true},
+		{name: "an old parity that stays", k: 2, row: "xxy", want: "xxR", again: true},
+		{name: "an absent parity", k: 2, row: "xx-", want: "xx-"},
+		{name: "bad data", k: 2, row: "!xx", want: "!xD lost"},
+		{name: "absent data", k: 2, row: "-xx", want: "-xD lost"},
+		{name: "whose parity is discarded", k: 2, row: "!x!", want: "!x! lost"},
+		{name: "a mirror's bad copy", k: 1, row: "!xx", want: "Rxx"},
+		{name: "a mirror's copies differ", k: 1, row: "xxy", want: "xxR"},
+		{name: "a mirror without a copy", k: 1, row: "!!!", want: "!!! lost"},
+	} {
+		job := fillJob{count: 1, got: make([][][]byte, 3)}
+		for role, state := range c.row {
+			block := make([]byte, raid.BlockBytes)
+			switch state {
+			case 'y':
+				block[0] = 1
+			case '!':
+				block = nil
+			case '-':
+				continue
+			}
+			job.got[role] = [][]byte{block}
+		}
+		rebuild, discard, lost := job.sortRows(raid.NewCoder(raid.Layout{K: c.k, M: 3 - c.k}), !c.again)
+		got := []byte(c.row)
+		for role := range got {
+			if len(rebuild[role]) > 0 {
+				got[role] = 'R'
+			}
+			if len(discard[role]) > 0 {
+				got[role] = 'D'
+			}
+		}
+		if lost > 0 {
+			got = append(got, " lost"...)
+		}
+		expect(t, c.name, string(got), c.want)
+	}
+}
+
+func TestARevealedFloorIsOfferedOnlyDuringASureTakeover(t *testing.T) {
+	for name, prevent := range map[string]func(*raid.Volume){
+		"":          func(*raid.Volume) {},
+		"active":    func(v *raid.Volume) { v.Active = true },
+		"recovered": func(v *raid.Volume) { v.Unsure = true },
+	} {
+		v, _, _ := threeDisks(1)
+		o := New(Config{}, v, second)
+		o.fence.revealed = raid.Floor{Epoch: 1, Steps: 1}
+		prevent(v)
+		expect(t, name, o.RevealedFloor() == o.fence.revealed, name == "")
+	}
+}
+
+func TestOnlyAWitnessOfItsLastEpochRaisesTheWatermarkOfAnAbsentDisk(t *testing.T) {
+	var c takeoverCase
+	for name, x := range map[string]struct {
+		prepare func()
+		want    raid.Seq
+	}{
+		"a witness":          {func() {}, 5},
+		"an earlier epoch":   {func() { c.list(1, 0, 1) }, 0},
+		"a recovered volume": {func() { c.v.Unsure = true }, 0},
+	} {
+		c.reset()
+		c.disk[1].PeerAcks = []raid.PeerAck{{Disk: 3, Seq: 5}}
+		x.prepare()
+		c.silence(3)
+		command, _ := c.decision()
+		expect(t, name, c.watermarks(c.v, command)[3].Seq, x.want)
+	}
+}

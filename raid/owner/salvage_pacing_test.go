@@ -1,0 +1,141 @@
+package owner_test
+
+import (
+	"strings"
+	"testing"
+
+	. "clade/raid"
+	. "clade/raid/owner"
+)
+
+// interruptedSalvage returns a 2+1 volume without an owner. Batch n has written region n-1, and
+// parity may be wrong from a batch on.
+func interruptedSalvage(t testing.TB, regions int, from Seq) *trace {
+	tr := largeTrace(t, 1, uint32(regions))
+	w := tr.serve()
+	for region := range regions {
+		w.write(region*regionBlocks, 1)
+	}
+	tr.checkpoint()
+	w.kill()
+	tr.change(func(v *Volume) { v.ParityFrom = from })
+	return tr
+}
+
+func TestASalvageComparesTheRegionsThatMayDifferAndThenScrubs(t *testing.T) {
+	tr := interruptedSalvage(t, 3, 3)
+	w := tr.takeover()
+	w.shelve = only(CmdSalvaged)
+	expect(t, "Reads", sentWithin[*ReqRead](w, 20*ms), "C512+256 A512+256 B512+256")
+	expect(t, "status", w.o.Status().Suspended, "its parity is being recomputed after a salvage")
+	tr.change(unrelated)
+	expect(t, "regions to scrub during the salvage", w.o.Status().Scrub.Left, 0)
+	w.held, w.shelve = is[*ReqRegions], nil
+	tr.pass(10 * ms)
+	expect(t, "regions to scrub afterwards", w.o.Status().Scrub.Left, 3)
+}
+
+func TestASalvageReadsEightRegionsAtATime(t *testing.T) {
+	w := interruptedSalvage(t, 10, 1).takeover()
+	w.held = is[*ReqRead]
+	expect(t, "regions", strings.Count(sentWithin[*ReqRead](w, 200*ms), "A"), 8)
+}
+
+func TestASalvageEndsOnlyWhenAllParityMatches(t *testing.T) {
+	for name, c := range map[string]struct {
+		obstacle func(*tracedOwner)
+		fills    string
+	}{
+		"the repair is unanswered":  {func(w *tracedOwner) { w.mute = ofKind(RepFilled) }, "C:1"},
+		"the repair is refused":     {func(w *tracedOwner) { w.refuse = is[*ReqFill] }, "C:1 C:1 C:1"},
+		"a disk refuses to be read": {func(w *tracedOwner) { w.refuse = to[*ReqRead](diskA) }, ""},
+		"a region table is missing": {func(w *tracedOwner) { w.held = to[*ReqRegions](diskA) }, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr := interruptedSalvage(t, 1, 1)
+			tr.disk(diskC).Forge(0)
+			w := tr.takeover()
+			c.obstacle(w)
+			expect(t, "Fills", sentWithin[*ReqFill](w, 250*ms), c.fills)
+			expect(t, "it has ended", tr.v.ParityFrom == 0, false)
+			w.held, w.refuse, w.mute = nil, nil, nil
+			tr.serves(w)
+			w.mustReadFromC()
+		})
+	}
+}
+
+func TestASalvageWaitsForEveryInSyncDisk(t *testing.T) {
+	tr := interruptedSalvage(t, 1, 1)
+	w := tr.takeover()
+	w.held = to[*ReqRegions](diskA)
+	w.o.Reply(tr.now, intercept[*ReqRegions](w, diskA))
+	w.cut(diskC)
+	expect(t, "Reads while C is in sync", sentWithin[*ReqRead](w, 100*ms), "")
+	w.held = nil
+	tr.pass(100 * ms)
+	expect(t, "served when C is stale", w.o.Admitting(), true)
+}
+
+// Parity may not match its data, so nothing may be rebuilt from it.
+func TestNothingIsRebuiltOrMigratedDuringASalvage(t *testing.T) {
+	tr := plannedMigration(t, 1, 2, 0)
+	tr.v.ParityFrom = 9
+	tr.disk(diskA).LoseInPlace(RowKey{}, 1)
+	w := tr.takeover()
+	w.shelve = only(CmdSalvaged)
+	expect(t, "Fills", sentWithin[*ReqFill](w, 50*ms), "")
+}
+
+func TestWhenAScrubWaits(t *testing.T) {
+	var tr *trace
+	var w *tracedOwner
+	for _, c := range []struct {
+		name     string
+		obstacle func()
+	}{
+		{"a handoff", func() { w.o.Release(tr.now) }},
+		{"the volume has stopped twice", func() { w.stoppedTwice() }},
+		{"a salvage", func() { w.shelve = only(CmdSalvaged); tr.change(func(v *Volume) { v.ParityFrom = 99 }) }},
+		{"a repair", func() { w.mute = ofKind(RepFilled); w.reportBad(diskA, BadRun{Gen: 1, Count: 1}) }},
+		{"a disk that is unreachable", func() { w.cut(diskA) }},
+		{"another volume's recent resync", func() { resyncBeside(tr, nil) }},
+		{"its copy in flight", func() { resyncBeside(tr, is[*ReqFill]); tr.pass(120 * ms) }},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			tr, w = coldTrace(t, layout(2, 1))
+			tr.scheduler = &Scheduler{}
+			w = w.restart()
+			c.obstacle()
+			w.o.Scrub(tr.now)
+			expect(t, "questions", sentWithin[*ReqRegions](w, 20*ms), "")
+		})
+	}
+}
+
+func TestWhatAScrubReports(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage    func(*trace)
+		kind      OwnerEventKind
+		text      string
+		badBlocks int
+	}{
+		"a bad block":    {func(tr *trace) { tr.disk(diskA).Spoil(0) }, EventRepaired, "1 of the blocks 0 to 0", 1},
+		"a wrong parity": {func(tr *trace) { tr.disk(diskC).Forge(0) }, EventOdd, "1 parity blocks of extent 0", 0},
+		"a lost row": {func(tr *trace) { tr.disk(diskA).Spoil(0); tr.disk(diskB).Spoil(0) },
+			EventUnreadable, "1 rows of extent 0", 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr, w := coldTrace(t, layout(2, 1))
+			c.damage(tr)
+			w.scrubFor(50 * ms)
+			expect(t, "reports", w.reported(c.kind, c.text), 1)
+			expect(t, "passes", w.count(EventScrubbed), 1)
+			blamed := 0
+			for _, e := range w.events {
+				blamed += e.Blocks
+			}
+			expect(t, "blocks that count against disks", blamed, c.badBlocks)
+		})
+	}
+}
