@@ -262,6 +262,9 @@ func (d *Disk) flush() error {
 		}
 		d.jrn.inflight.job.state = jobEnded // it must not be started any more: its bytes are the next group's
 		d.settle()
+		if d.failed != nil { // a Fill is not in place, so no checkpoint may drop it from the journal
+			return d.failed
+		}
 	}
 	return nil
 }
