@@ -1,6 +1,8 @@
 package store
 
 import (
+	"math/rand/v2"
+	"slices"
 	"testing"
 
 	"clade/raid"
@@ -21,5 +23,32 @@ func TestARecordCopiedForwardIsSuperseded(t *testing.T) {
 	}
 	if by := a.superseded(v, newer, idOf(&block[0])); by != nil {
 		t.Errorf("the newer one would be left out for %d", by.Seq)
+	}
+}
+
+func TestTheOverlayMatchesAModel(t *testing.T) {
+	var o overlay
+	model, rng := map[blockID][]image{}, rand.New(rand.NewPCG(1, 1))
+	for step := range 4000 {
+		id := blockID{no: 5 * rng.Uint32N(4)}
+		versions, growing := model[id], step/500%2 == 0
+		if len(versions) == 0 || (rng.IntN(4) > 0) == growing {
+			added := image{rec: &record{}}
+			o.add(id, added)
+			model[id] = append(versions, added)
+		} else {
+			i := rng.IntN(2) * rng.IntN(len(versions))
+			gone := versions[i]
+			for range 2 { // the second time it is absent
+				o.drop(id, func(im image) bool { return im == gone })
+			}
+			model[id] = slices.Delete(versions, i, i+1)
+		}
+		var got []image
+		o.each(id, func(im image) { got = append(got, im) })
+		found := o.last(id, func(image) bool { return true }) != nil
+		if !slices.Equal(got, model[id]) || found != (len(got) > 0) {
+			t.Fatalf("step %d: block %d has %d versions, want %d", step, id.no, len(got), len(model[id]))
+		}
 	}
 }

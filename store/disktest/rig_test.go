@@ -3,7 +3,10 @@ package disktest
 import (
 	"bytes"
 	"cmp"
+	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"clade/raid"
 	"clade/store"
@@ -12,7 +15,8 @@ import (
 
 // rig asks one disk single things and fails the test when the answer is of another kind than expected.
 type rig struct {
-	longBlocks int // Config.LongBlocks; 0: 4
+	longBlocks int           // Config.LongBlocks; 0: 4
+	config     *store.Config // nil, or the whole configuration
 
 	t     testing.TB
 	dev   device.Device
@@ -51,7 +55,7 @@ func (r *rig) open() {
 	if r.long {
 		cfg.Format, cfg.LongBlocks, cfg.LateBytes = store.FormatLong, cmp.Or(r.longBlocks, 4), r.late
 	}
-	r.disk = r.opened(cfg)
+	r.disk = r.opened(*cmp.Or(r.config, &cfg))
 }
 
 func (r *rig) opened(cfg store.Config) *store.Disk {
@@ -212,4 +216,95 @@ func (r *rig) rest() {
 		r.background()
 		r.sync()
 	}
+}
+
+// rigWith returns a rig with volume 1, on a disk with a journal of 8 MiB and a configuration that
+// also applies when the disk is reopened.
+func rigWith(t testing.TB, dev device.Device, cfg store.Config) *rig {
+	t.Helper()
+	r := &rig{t: t, dev: dev, config: &cfg, epoch: map[raid.VolumeID]raid.Epoch{},
+		strm: map[raid.VolumeID]raid.Stream{}, prev: map[raid.VolumeID]raid.Seq{}}
+	if err := store.Format(dev, ID, smallJournal); err != nil {
+		t.Fatal(err)
+	}
+	r.open()
+	r.create(1)
+	return r
+}
+
+// prepare returns the Prepare of a volume's next batch, which commits the previous one.
+func (r *rig) prepare(vol raid.VolumeID, first, count uint32) *raid.ReqPrepare {
+	commit := r.prev[vol]
+	rec := r.record(vol, commit+1, first, count)
+	return &raid.ReqPrepare{Envelope: raid.Envelope{Vol: vol}, Rec: rec, Commit: commit}
+}
+
+// committed writes and commits a volume's next batch.
+func (r *rig) committed(vol raid.VolumeID, first, count uint32) {
+	r.t.Helper()
+	r.want(r.prepare(vol, first, count), raid.RepAck)
+	r.all(&raid.ReqCommit{Envelope: raid.Envelope{Vol: vol}, Commit: r.prev[vol]})
+}
+
+// pass lets time pass in steps of 50 ms, as a node does, and returns the replies.
+func (r *rig) pass(span time.Duration) (out []raid.DiskReply) {
+	r.t.Helper()
+	for range span / (50 * time.Millisecond) {
+		r.now += int64(50 * time.Millisecond)
+		r.background()
+		out = slices.Concat(out, r.disk.Step(r.now, nil), r.sync())
+	}
+	return out
+}
+
+// refused expects a request to be refused with a message that contains a text.
+func (r *rig) refused(q raid.DiskRequest, text string) {
+	r.t.Helper()
+	if rep := r.want(q, raid.RepNack); rep.Nack != raid.NackRefused || !strings.Contains(rep.Err, text) {
+		r.t.Errorf("%T: %+v, want %q", q, rep, text)
+	}
+}
+
+func countOf(replies []raid.DiskReply, kind raid.ReplyKind) (n int) {
+	for i := range replies {
+		if replies[i].Kind == kind {
+			n++
+		}
+	}
+	return n
+}
+
+// endedAt returns a history in which epoch 1 ended with a batch.
+func endedAt(end raid.Seq) []raid.HistRange { return []raid.HistRange{{From: 1, To: 1, End: end}} }
+
+// Two more shards for a volume: of another extent, and of a later generation.
+var (
+	otherExtent     = raid.ShardRef{Extent: 1, Gen: 1, Regions: 1}
+	otherGeneration = raid.ShardRef{Extent: 0, Gen: 2, Regions: 1}
+)
+
+// shardsOf returns the request that leaves volume 1 with its first shard and some others.
+func shardsOf(others ...raid.ShardRef) *raid.ReqShards {
+	return &raid.ReqShards{Shards: slices.Concat(rigShards, others), Gen: 2}
+}
+
+// fillIn moves a Fill to another shard.
+func fillIn(shard raid.ShardRef, q *raid.ReqFill) *raid.ReqFill {
+	q.Extent, q.Gen = shard.Extent, shard.Gen
+	for i := range q.Blocks {
+		q.Blocks[i].Extent, q.Blocks[i].Gen = shard.Extent, shard.Gen
+	}
+	return q
+}
+
+// blockOffset returns where a block is stored, counted from the disk's first chunk.
+func (r *rig) blockOffset(no int64) int64 { return r.areas().Data.Offset + no*raid.BlockBytes }
+
+// lastGroup returns the offset of the newest group in a journal that holds less than a MiB.
+func (r *rig) lastGroup() int64 {
+	journal, b := r.areas().Journal, make([]byte, 1<<20)
+	if err := device.ReadFull(r.dev, b, journal.Offset); err != nil {
+		r.t.Fatal(err)
+	}
+	return journal.Offset + int64(bytes.LastIndex(b, []byte("CLGR")))
 }

@@ -59,9 +59,9 @@ func TestALogWithInconsistentContentsDoesNotOpen(t *testing.T) {
 		"a later format":            {set(bucketFormat, keyVersion, []byte{2}), false, "format version"},
 		"a longer format version":   {set(bucketFormat, keyVersion, []byte{1, 0}), false, "format version"},
 		"a truncated vote":          {set(bucketState, keyHard, []byte{1}), true, "hard state: checksum"},
-		"a malformed vote":          {set(bucketState, keyHard, seal([]byte{0xff})), true, "hard state"},
+		"a malformed vote":          {set(bucketState, keyHard, seal([]byte{0xff})), true, "hard state: corrupt"},
 		"a damaged snapshot":        {set(bucketState, keySnapshot, []byte("damaged")), true, "snapshot: checksum"},
-		"a truncated base":          {set(bucketState, keyBase, seal(indexKey(5))), true, "base"},
+		"a truncated base":          {set(bucketState, keyBase, seal(indexKey(5))), true, "base: corrupt"},
 		"a damaged entry":           {set(bucketLog, indexKey(7), []byte("damaged")), true, "checksum"},
 		"a key that is no index":    {setEntry(append(indexKey(10), 0), 10), true, "where 10 belongs"},
 		"an entry under a bad key":  {setEntry(indexKey(11), 10), true, "where 10 belongs"},
@@ -243,4 +243,29 @@ func TestAFailureOfTheCompanionFileEndsTheLog(t *testing.T) {
 			}
 		}
 	})
+}
+
+func TestADamagedMetaPageWithoutARecordIsExplained(t *testing.T) {
+	path, l := smallLog(t)
+	mustClose(t, l)
+	damaged := files{log: readFiles(t, path).log}
+	damaged.log[40]++
+	if _, err := damaged.opened(t); !errors.Is(err, ErrCorrupt) || !strings.Contains(err.Error(), "meta pages") {
+		t.Error(err)
+	}
+}
+
+// The companion file has a record for each of the last two transactions.
+func TestADamagedMetaPageIsRestoredFromTheNewestRecord(t *testing.T) {
+	path, l := smallLog(t)
+	for term := uint64(2); term < 4; term++ {
+		mustWrite(t, l, Batch{HardState: hard(term, 2, 6)})
+		must(t, l.newest.wait())
+		damaged, m := readFiles(t, path), readMetas(l.file)
+		damaged.log[int(m.newest().transaction()%2)*os.Getpagesize()+40]++
+		if got, err := damaged.opened(t); err != nil || got != dump(t, l) {
+			t.Errorf("after the vote in term %d: %v\n%s", term, err, got)
+		}
+	}
+	mustClose(t, l)
 }

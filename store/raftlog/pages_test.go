@@ -190,6 +190,29 @@ func TestWhichMetaPageCounts(t *testing.T) {
 	}
 }
 
+// failingReader fills the buffer, but reports an error at one offset.
+type failingReader struct {
+	io.ReaderAt
+	at int64
+}
+
+func (r failingReader) ReadAt(p []byte, off int64) (int, error) {
+	n, err := r.ReaderAt.ReadAt(p, off)
+	if off == r.at {
+		return 0, io.ErrNoProgress
+	}
+	return n, err
+}
+
+func TestAMetaPageThatCannotBeReadDoesNotCount(t *testing.T) {
+	for bad := range 2 {
+		m := readMetas(failingReader{bytes.NewReader(smallFile()), int64(bad) * minPage})
+		if m[bad].valid() || !m[1-bad].valid() {
+			t.Errorf("meta page %d cannot be read; valid: %t and %t", bad, m[0].valid(), m[1].valid())
+		}
+	}
+}
+
 func TestOnlyAnIntactRecordCanRestoreAMetaPage(t *testing.T) {
 	intact := record{metas: readMetas(bytes.NewReader(smallFile())), digest: 7}
 	flipped := func(at int) []byte {

@@ -1,0 +1,165 @@
+package store
+
+import (
+	"bytes"
+	"errors"
+	"testing"
+
+	"clade/raid"
+	"clade/raid/rule"
+)
+
+// twoCheckpoints returns a disk with one volume, whose checkpoints both have an appendix.
+func twoCheckpoints(t *testing.T) (*Disk, *flawedDevice) {
+	dev := newFlawedDevice(16 << 20)
+	MustFormat(t, dev, Identity{Disk: 3}, FormatOptions{})
+	d, stream := MustOpen(t, dev, Config{}), raid.Envelope{Vol: 7, Epoch: 1, Stream: 1}
+	d.Step(0, []raid.DiskRequest{
+		&raid.ReqShards{Envelope: stream, Shards: []raid.ShardRef{{Gen: 1, Regions: 1}}},
+		&raid.ReqStart{Envelope: stream},
+		&raid.ReqCommit{Envelope: stream, PeerAcks: []raid.PeerAck{{Disk: 4, Seq: 1}}},
+	})
+	d.SyncAll()
+	MustOpen(t, dev, Config{})
+	return MustOpen(t, dev, Config{}), dev
+}
+
+func TestWhatDamagedCheckpointsCost(t *testing.T) {
+	var s *super
+	var dev *flawedDevice
+	image := func(which uint32) []byte { return dev.b[s.imageAt(which):][:pageBytes] }
+	appendix := func(which uint32) int64 { return s.imageAt(which) + int64(s.appendix.off) }
+	tearBoth := func() { image(0)[8]++; image(1)[8]++ }
+	unreadable := func(at ...int64) { dev.unreadable = at }
+	for name, c := range map[string]struct {
+		harm             func()
+		patient, damaged bool
+		want             error
+	}{
+		"the newest appendix":    {func() { dev.b[appendix(s.image)]++ }, false, false, nil},
+		"both appendices":        {func() { dev.b[appendix(0)]++; dev.b[appendix(1)]++ }, false, true, nil},
+		"an unreadable appendix": {func() { unreadable(appendix(s.image)) }, false, false, nil},
+		"it may become readable": {func() { unreadable(appendix(s.image)) }, true, false, ErrUnread},
+		"both images are torn":   {tearBoth, false, true, nil},
+		"the first is erased":    {func() { tearBoth(); clear(image(0)) }, false, true, nil},
+		"the second is erased":   {func() { tearBoth(); clear(image(1)) }, false, true, nil},
+		"both are erased":        {func() { clear(image(0)); clear(image(1)) }, false, false, ErrSuperblock},
+		"both are foreign":       {func() { image(0)[1]++; image(1)[1]++ }, false, false, ErrSuperblock},
+		"one is unreadable":      {func() { tearBoth(); unreadable(s.imageAt(0)) }, false, false, errMedium},
+		"and a superblock":       {func() { tearBoth(); dev.b[0]++ }, false, false, ErrSuperblock},
+		"and the mirrors": {func() {
+			tearBoth()
+			_ = clearMirrors(dev, s)
+		}, false, false, ErrSuperblock},
+	} {
+		var d *Disk
+		d, dev = twoCheckpoints(t)
+		s = d.super
+		c.harm()
+		head := bytes.Clone(dev.b[:2*pageBytes])
+		d, err := Open(dev, Config{Patient: c.patient})
+		switch {
+		case !errors.Is(err, c.want):
+			t.Errorf("%s: %v, want %v", name, err, c.want)
+		case err != nil && !bytes.Equal(dev.b[:2*pageBytes], head):
+			t.Errorf("%s: the superblocks have changed", name)
+		case err == nil && d.Inspect(nil)[0].Damaged != c.damaged:
+			t.Errorf("%s: %+v", name, d.Inspect(nil))
+		}
+	}
+}
+
+func TestWhenTheNewestCheckpointCountsAsCorrupt(t *testing.T) {
+	d, dev := twoCheckpoints(t)
+	s, intact := d.super, bytes.Clone(dev.b[:d.super.journalOffset()])
+	older := *s
+	older.seq -= 2
+	for name, harm := range map[string]func(){
+		"never":                func() {},
+		"a lost superblock":    func() { copy(dev.b[s.seq%2*pageBytes:], older.encode()) },
+		"a corrupt superblock": func() { dev.b[s.seq%2*pageBytes+100]++ },
+		"a corrupt image":      func() { dev.b[s.imageAt(s.image)+8]++ },
+		"an unreadable image":  func() { dev.unreadable = []int64{s.imageAt(s.image)} },
+	} {
+		copy(dev.b, intact)
+		dev.unreadable = nil
+		if harm(); s.isWhole(dev) != (name == "never") {
+			t.Errorf("%s: whole: %t", name, s.isWhole(dev))
+		}
+	}
+}
+
+func TestAFailedMetadataBackupKeepsThePreviousOne(t *testing.T) {
+	d, dev := twoCheckpoints(t)
+	for i, fails := range []bool{false, true, true, false, false, true, false} {
+		before, _ := ReadCopies(dev)
+		job, err := d.BeginCopy([]byte{byte(i)})
+		if err != nil {
+			t.Fatal(err)
+		}
+		if fails {
+			clear(dev.b[job.end-pageBytes : job.end]) // it is torn
+			d.EndCopy(job, errMedium)
+		} else {
+			d.EndCopy(job, job.Run())
+		}
+		after, _ := ReadCopies(dev)
+		if len(before) > 0 && !bytes.Contains(bytes.Join(after, nil), before[0]) {
+			t.Fatalf("backup %d has turned %v into %v", i, before, after)
+		}
+	}
+	_ = d.fail(errMedium)
+	if _, err := d.BeginCopy(nil); !errors.Is(err, ErrFailed) {
+		t.Errorf("a failed disk returns %v", err)
+	}
+}
+
+func TestACheckpointThatViolatesAnInvariantIsNotWritten(t *testing.T) {
+	for name, checkpoint := range map[string]func(d *Disk) error{
+		"an entry is not durable": func(d *Disk) error {
+			d.jrn.log(entry{kind: entryCommit, vol: 7})
+			return d.saved.make(0)
+		},
+		"the tail moves back": func(d *Disk) error {
+			d.saved.cut(position{})
+			return d.saved.writeImage(0)
+		},
+		"the tail passes the head": func(d *Disk) error {
+			d.saved.cut(position{lsn: d.jrn.head.lsn + 1})
+			return d.saved.writeImage(0)
+		},
+		"the image exceeds its slot": func(d *Disk) error {
+			d.super.imageBytes = imageHeaderBytes
+			return d.saved.make(0)
+		},
+	} {
+		d, dev := twoCheckpoints(t)
+		writes := dev.writes
+		var err error
+		rule.WithoutAssertions(func() { err = checkpoint(d) })
+		if err == nil || dev.writes > writes {
+			t.Errorf("%s: %v, after %d writes", name, err, dev.writes-writes)
+		}
+	}
+}
+
+func TestWhichLongWritesOutdateAReadInFlight(t *testing.T) {
+	for name, c := range map[string]struct {
+		pages []int64
+		want  bool
+	}{
+		"before it":         {[]int64{4}, false},
+		"after it":          {[]int64{6}, false},
+		"on it, then after": {[]int64{5, 6}, true},
+	} {
+		read := &pendingRead{}
+		read.io.P, read.io.Off = zeroBlock, 5*pageBytes
+		a := reader{begun: []*pendingRead{read}, have: read}
+		for _, page := range c.pages {
+			a.passed(page*pageBytes, pageBytes)
+		}
+		if discarded := a.got(read.io.Off, pageBytes) == nil; discarded != c.want {
+			t.Errorf("%s: its data is discarded: %t", name, discarded)
+		}
+	}
+}

@@ -1,0 +1,165 @@
+package disktest
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"clade/raid"
+	"clade/store"
+)
+
+// recentRig has written blocks 5 and 200 of volume 1 just before its last checkpoint. Block 0 was
+// written long before.
+type recentRig struct {
+	*rig
+	medium   *Device
+	oldPages []byte // of region 0, with block 0 only
+}
+
+func newRecentRig(t *testing.T) recentRig {
+	r := recentRig{medium: New(24<<20, 1)}
+	r.rig = rigWith(t, r.medium, store.Config{Format: store.FormatBlank})
+	r.create(2)
+	r.committed(1, 0, 1)
+	r.rest()
+	r.oldPages = contents(r.medium, r.pageOf(0), 8192)
+	r.committed(1, 5, 1)
+	r.committed(1, 200, 1)
+	r.pass(2500 * time.Millisecond)
+	return r
+}
+
+func (r recentRig) lose(blocks ...int64) {
+	for _, no := range blocks {
+		r.medium.Erase(r.blockOffset(no), raid.BlockBytes)
+	}
+}
+
+// reported returns the bad blocks that the next stream of a volume is told of.
+func (r recentRig) reported(vol raid.VolumeID) (blocks []uint32) {
+	r.strm[vol]++
+	started := r.want(&raid.ReqStart{Envelope: raid.Envelope{Vol: vol}}, raid.RepStarted)
+	for _, run := range started.BadRuns() {
+		for i := range run.Count {
+			blocks = append(blocks, run.First+i)
+		}
+	}
+	return blocks
+}
+
+func (r recentRig) listed(disks ...raid.DiskID) {
+	r.all(&raid.ReqInSyncList{InSyncList: &raid.InSyncList{Epoch: 1, No: 2, In: raid.NewDiskSet(disks...)}})
+}
+
+func TestWhichLostWritesAreReportedAfterAPowerCut(t *testing.T) {
+	for name, c := range map[string]struct {
+		harm func(r recentRig)
+		want []uint32
+	}{
+		"none":                {func(recentRig) {}, nil},
+		"two distant blocks":  {func(r recentRig) { r.lose(5, 200) }, []uint32{5, 200}},
+		"an old block":        {func(r recentRig) { r.lose(0) }, nil},
+		"an unreadable block": {func(r recentRig) { r.medium.Latent(r.blockOffset(5), 1) }, nil},
+		"beside an unreadable block": {func(r recentRig) {
+			r.committed(1, 6, 1)
+			r.pass(2500 * time.Millisecond)
+			r.medium.Latent(r.blockOffset(5), 1)
+			r.lose(6)
+		}, []uint32{6}},
+		"in place long before its checkpoint": {func(r recentRig) {
+			r.committed(1, 6, 1)
+			r.apply()
+			r.now += 7e9
+			r.checkpoint()
+			r.lose(6)
+		}, nil},
+		"on a hard disk":         {func(r recentRig) { r.config.HardDisk = true; r.lose(5) }, []uint32{5}},
+		"replaced by a commit":   {func(r recentRig) { r.committed(1, 5, 1); r.lose(5) }, nil},
+		"perhaps to be replaced": {func(r recentRig) { r.all(r.prepare(1, 5, 1)); r.lose(5) }, []uint32{5}},
+		"replaced by a parked record": {func(r recentRig) {
+			r.config.HardDisk, r.config.ReplayNs = true, 1
+			r.reopen()
+			r.post(r.prepare(1, 600, 1))
+			r.committed(1, 5, 1)
+			r.lose(5, 200)
+		}, []uint32{200}},
+		"during a resync":   {func(r recentRig) { r.held(1); r.lose(5) }, nil},
+		"on a disk in sync": {func(r recentRig) { r.listed(diskID); r.lose(5) }, []uint32{5}},
+		"on a stale disk":   {func(r recentRig) { r.listed(diskID + 1); r.lose(5) }, nil},
+		"their page":        {func(r recentRig) { overwrite(r.medium, r.pageOf(0), r.oldPages) }, nil},
+		"their page and block": {
+			func(r recentRig) { overwrite(r.medium, r.pageOf(0), r.oldPages); r.lose(5) }, []uint32{5}},
+		"wiped since": {func(r recentRig) { r.lose(5); r.all(&raid.ReqWipe{}); r.open() }, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecentRig(t)
+			c.harm(r)
+			for range 2 { // the power may fail again before the repair
+				r.open()
+				if got := r.reported(1); !slices.Equal(got, c.want) || r.reported(2) != nil {
+					t.Fatalf("blocks %v are reported, want %v", got, c.want)
+				}
+			}
+			for _, no := range c.want {
+				r.expectBad(1, 3, no)
+			}
+		})
+	}
+}
+
+func TestALostWriteIsReportedUntilItNoLongerMatters(t *testing.T) {
+	for name, c := range map[string]struct {
+		then raid.DiskRequest
+		want []uint32
+	}{
+		"it is repaired":          {fillOf(1, 3, 3, 0, 5, 1), []uint32{200}},
+		"its volume is wiped":     {&raid.ReqWipe{}, nil},
+		"its shard is deleted":    {&raid.ReqShards{Shards: []raid.ShardRef{otherExtent}, Gen: 2}, nil},
+		"another volume is wiped": {&raid.ReqWipe{Envelope: raid.Envelope{Vol: 2}}, []uint32{5, 200}},
+		"other shards are made":   {shardsOf(otherExtent, otherGeneration), []uint32{5, 200}},
+	} {
+		r := newRecentRig(t)
+		r.lose(5, 200)
+		r.reopen()
+		r.all(c.then)
+		if got := r.reported(1); !slices.Equal(got, c.want) {
+			t.Errorf("%s: blocks %v are reported, want %v", name, got, c.want)
+		}
+		r.all(&raid.ReqDelete{})
+		r.rest()
+	}
+}
+
+// S6: an outdated page would call written blocks zeros, or vouch for their old contents.
+func TestAPageThatCannotBeBroughtUpToDateIsNotTrusted(t *testing.T) {
+	for name, harm := range map[string]func(r recentRig){
+		"both copies are lost": func(r recentRig) { r.medium.Erase(r.pageOf(0), 8192) },
+		"it lacks changes from before the list": func(r recentRig) {
+			r.rest()
+			r.committed(1, 6, 1)
+			r.pass(2500 * time.Millisecond)
+			overwrite(r.medium, r.pageOf(0), r.oldPages)
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRecentRig(t)
+			harm(r)
+			r.reopen()
+			r.expectBad(1, 9, 0)
+			r.expectBad(1, 9, 100)
+		})
+	}
+}
+
+func TestTheFirstPageOfARegionIsRestoredFromTheList(t *testing.T) {
+	r := newRecentRig(t)
+	r.committed(1, whole, 2)
+	r.pass(2500 * time.Millisecond)
+	r.medium.Erase(r.pageOf(1), 8192)
+	for range 2 {
+		r.reopen()
+		r.expect(1, 4, whole+1, 4)
+		r.expect(1, 4, whole+2, 0)
+	}
+}
