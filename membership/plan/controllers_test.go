@@ -153,3 +153,108 @@ func TestUnknownPathsMoveNothing(t *testing.T) {
 		w.wantWithin(20*ms, "the report is complete", "handoff v1 n2")
 	}
 }
+
+func connects(paths string) change { return func(w *world) { w.connect(paths) } }
+
+// Node 1 serves an AoE host and the NVMe hosts x and y.
+func TestWhyAHandoffWouldCutOffAHost(t *testing.T) {
+	const unknown = "the paths of the volume's hosts are not known yet; try again"
+	scenarios{
+		"the target has all paths": after(connects("xy,xy,")).expect(""),
+		"it has no working SAN": after(connects("xy,xy,"), unplugged(2)).
+			expect("none of its SAN paths works"),
+		"it has no listener": after(nodeIs(2, func(n *Node) { n.NVMe = "" })).
+			expect("it has no NVMe/TCP listener"),
+		"its MTU is too small": after(firstPath(func(p *PathHealth) { p.MTUOK = false }, 2)).
+			expect("none of its SAN paths works"),
+		"a third node serves more": after(connects("x,x,xy")).
+			expect("host y has no NVMe/TCP path to it; see clade status"),
+		"no node serves both":                      after(connects(",,"), connects("x,x,y")).expect(""),
+		"the target serves one, another the other": after(connects(",y,x")).expect(""),
+		"only a witness serves more": after(connects("x,x,x"), noSAN(1, 2),
+			nodeIs(3, func(n *Node) { n.Witness = true })).expect(""),
+		"two others serve one each": after(connects(",x,y")).expect(""),
+		"that third node is dead": after(connects("x,x,xy"), nodeIs(3, func(n *Node) { n.Held = false })).
+			expect(""),
+		"it has restarted":        after(connects("x,x,xy"), reboots(3)).expect(""),
+		"it was never heard":      after(connects("x,x,xy"), func(w *world) { w.h.Nodes = w.h.Nodes[:2] }).expect(""),
+		"the owner has restarted": after(connects("x,x,"), reboots(1)).expect(unknown),
+		"the owner was never heard": after(connects("x,x,"), func(w *world) { w.h.Nodes = w.h.Nodes[1:] }).
+			expect(unknown),
+		"the owner is dead":       after(connects("x,x,"), dies(1)).expect(""),
+		"the target is the owner": after(owns(2, 1), connects("xy,x,")).expect(""),
+		"the volume has no owner": after(connects(",x,"), volumeIs(1, func(v *Volume) { v.Data.Owner = 0 })).expect(""),
+	}.run(t, func(t *testing.T) *world { return transportWorld(t, "bbb", "Axy", 1) }, func(w *world) string {
+		return HandoffObstacle(w.State, &w.h, w.vol(), w.State.Node(2), w.now)
+	})
+}
+
+// The NVMe host x reaches all nodes except the owner.
+func TestWhereAVolumeFollowsItsHost(t *testing.T) {
+	scenarios{
+		"to the first node":      after().expect("handoff v1 n2"),
+		"n2 is drained":          after(drains(2)).expect("handoff v1 n3"),
+		"all others are drained": after(drains(2), drains(3)).expect("handoff v1 n2"),
+		"AoE would not reach n2": after(deaf(2)).expect("handoff v1 n3"),
+		"n2 filters the MACs":    after(connects("x,x,x"), filteredOn2, connects(",x,x")).expect("handoff v1 n3"),
+	}.run(t, func(t *testing.T) *world {
+		w := transportWorld(t, "bbb", "Ax", 1)
+		w.connect(",x,x")
+		return w
+	}, within(2*strandedNs))
+}
+
+func TestTheSANDoesNotMatterToAnNVMeVolume(t *testing.T) {
+	start := func(volumes int) func(*testing.T) *world {
+		return func(t *testing.T) *world {
+			w := transportWorld(t, "bbb", "x", volumes)
+			inTurn(connects("x,x,x"), deaf(2))(w)
+			return w
+		}
+	}
+	scenarios{
+		"a takeover": after(dies(1)).expect("takeover v1 1->2 n2"),
+		"a drain":    after(drains(1)).expect("handoff v1 n2"),
+	}.run(t, start(1), (*world).plan)
+	secondUsesAoE := volumeIs(2, func(v *Volume) { v.Access = Access{} })
+	scenarios{
+		"its moves are not limited": after(noBalancing, movedAround(macMovesMax),
+			func(w *world) { w.p.opt.NoOwnerBalance = false }).expect("handoff v1 n2"),
+		"balancing":   after().expect("handoff v1 n2"),
+		"a SAN fault": after(noBalancing, secondUsesAoE, deaf(1)).expect("handoff v2 n3"),
+	}.run(t, start(2), within(100*ms))
+}
+
+func TestASuspendedVolumeDoesNotWaitForPaths(t *testing.T) {
+	w := transportWorld(t, "nnn", "x", 1)
+	inTurn(connects("x,,"), reaches(nil, 1), ownersReport(VolumeHealth{Vol: 1, Suspended: true}))(w)
+	w.wantWithin(2*cutOffNs, "the host is not served anyway", "handoff v1 n2")
+}
+
+func TestWhyAVolumeFollowsItsHost(t *testing.T) {
+	for nodes, want := range map[string]string{"nnn": "host x has no path to its owner",
+		"ann": "its owner has no NVMe/TCP listener"} {
+		w := transportWorld(t, nodes, "x", 1)
+		w.connect(",x,x")
+		decisions := w.p.Plan(w.State, &w.h, &w.v, w.now)
+		if len(decisions) == 0 {
+			w.pass(strandedNs)
+			decisions = w.p.Plan(w.State, &w.h, &w.v, w.now)
+		}
+		if len(decisions) != 1 || !strings.HasSuffix(decisions[0].Why, want) {
+			t.Errorf("%s: %+v, want %q", nodes, decisions, want)
+		}
+	}
+}
+
+// The host has reached neither owner, so the second one gets twice the time.
+func TestAHostGetsMoreTimeWithEachOwner(t *testing.T) {
+	w := transportWorld(t, "nnn", "x", 1)
+	w.connect(",,x")
+	w.want("the host may be connecting", "")
+	inTurn(released(1), applies(&Takeover{Vol: 1, Epoch: 1, Next: 2, Node: 2, Term: 1}), waits(strandedNs))(w)
+	w.want("node 2 activates the volume", "")
+	w.activate(1, 2, 3)
+	w.wantWithin(2*strandedNs, "the host may be connecting again", "")
+	w.wantWithin(300*ms, "it has not", "handoff v1 n3")
+}

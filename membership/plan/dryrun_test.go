@@ -2,6 +2,7 @@ package plan
 
 import (
 	"errors"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"strings"
@@ -217,4 +218,106 @@ func BenchmarkPlanSpreading(b *testing.B) {
 			b.Fatal(len(p.Moves))
 		}
 	}
+}
+
+// refuses returns an outcome: why a command is refused, up to the remedy.
+func refuses(b Body) func(*world) string {
+	return func(w *world) string {
+		_, err := DryRun(w.State, b)
+		cause, _, _ := strings.Cut(errorText(err), ": ")
+		return cause
+	}
+}
+
+// Volume 1 is on disks 1 to 3, and volume 2 on disks 3 to 5. Only disk 6 has space, for one shard.
+func TestWhichBlockedMigrationsRefuseAnEvacuation(t *testing.T) {
+	full := func(volume, disk int) string {
+		return fmt.Sprintf("the other disks that e7.%d (2+1) may use have too little space for its data on disk %d",
+			volume, disk)
+	}
+	start := migrating(stored(2, 1024, 3, 4, 5), hasFree(0, 1, 2, 3, 4, 5), hasFree(512, 6))
+	scenarios{
+		"a working disk must be emptied completely": after().expect(full(2, 3)),
+		"a lost disk is rebuilt as far as possible": after(fails(3)).expect(""),
+		"but not if nothing can be rebuilt":         after(fails(3), hasFree(0, 6)).expect(full(1, 3)),
+		"nor if only another lost disk can": after(hasFree(64, 1), stored(1, 64, 6, 1), frozen(1), frozen(2),
+			hasFree(600, 2), fails(3), fails(6), evacuates(6)).
+			expect("e7.1 (2+1) may have lost disks permanently, and cannot be migrated until it is fully redundant"),
+		"nor if only another disk can":          after(fails(3), evacuates(1), hasFree(0, 6)).expect(full(1, 3)),
+		"nor at the cost of another evacuation": after(fails(3), evacuates(4)).expect(full(2, 4)),
+	}.run(t, start, refuses(&DiskEvacuate{Disk: 3, Gen: 1}))
+	scenarios{
+		"it takes the space of another evacuation": after(evacuates(4)).expect(full(2, 4)),
+		"another one was blocked before":           after(frozen(2), evacuates(4)).expect(""),
+		"that one is of the same volume":           after(evacuates(4), evacuates(5)).expect(full(2, 4)),
+		"that one is of the same disk":             after(evacuates(3)).expect(full(1, 3)),
+	}.run(t, start, refuses(&DiskEvacuate{Disk: 1, Gen: 1}))
+}
+
+func TestARequestThatMigratesNothingIsNotRefused(t *testing.T) {
+	blocked := migrating(chooses(1, 1, 2, 4), evacuates(3), hasFree(0, 4, 5, 6))
+	for name, c := range map[string]*VolumeMove{
+		"undo":         {Vol: 1, Undo: true},
+		"another disk": {Vol: 1, Add: true, Disks: raid.DiskSet{5}},
+	} {
+		if _, err := DryRun(blocked(t).State, c); err != nil || c.Forget {
+			t.Errorf("%s: %v, and the chosen disks are forgotten: %t", name, err, c.Forget)
+		}
+	}
+	choose := &VolumeMove{Vol: 1, Disks: raid.DiskSet{1, 2, 3}}
+	if _, err := DryRun(migrating()(t).State, choose); err != nil || choose.Forget {
+		t.Errorf("the present disks: %v, and they are forgotten: %t", err, choose.Forget)
+	}
+	if _, err := DryRun(blocked(t).State, &VolumeMove{Vol: 9, Parity: 2}); !errors.Is(err, ErrNotFound) {
+		t.Errorf("an unknown volume: %v", err)
+	}
+}
+
+func TestOnlyALackOfSpaceIsErrNoSpace(t *testing.T) {
+	evacuate := &DiskEvacuate{Disk: 3, Gen: 1}
+	_, err := DryRun(migrating(hasFree(0, 4, 5, 6))(t).State, evacuate)
+	if !errors.Is(err, ErrNoSpace) || errors.Is(err, ErrNotFound) {
+		t.Errorf("all disks are full: %v", err)
+	}
+	if _, err := DryRun(migrating(frozen(1))(t).State, evacuate); err == nil || errors.Is(err, ErrNoSpace) {
+		t.Errorf("a forced volume: %v", err)
+	}
+}
+
+func TestWhichNewDiskCannotReplaceAnother(t *testing.T) {
+	for name, c := range map[string]struct {
+		node raid.NodeID
+		old  raid.DiskID
+		want error
+	}{
+		"on a node without shards":     {4, 3, nil},
+		"on a node with another shard": {2, 3, ErrInUse},
+		"on an unknown node":           {9, 3, ErrNotFound},
+		"for an unknown disk":          {4, 9, ErrNotFound},
+	} {
+		add := &DiskAdd{Node: c.node, UUID: UUID{99}, CapacityMiB: 1024}
+		if err := DryRunReplacement(migrating()(t).State, add, DiskEvacuate{Disk: c.old, Gen: 1}); !errors.Is(err,
+			c.want) {
+			t.Errorf("%s: got %v, want %v", name, err, c.want)
+		}
+	}
+}
+
+func TestACachedScheduleNoticesAResync(t *testing.T) {
+	w, cache := storageWorld(5, stored(1, 2048, 1, 2, 3, 4), hasFree(0, 1, 5), evacuates(2))(t), Cache{}
+	before := describe(cache.Plan(w.State, Options{}))
+	ownerDoes(1, raid.VolumeCommand{Kind: raid.CmdStale, Disk: 3})(w)
+	if now := describe(cache.Plan(w.State, Options{})); before != "v1 2>3 leaves" || now != "v1 2>4 leaves" {
+		t.Errorf("%q before disk 3 was stale, and %q afterwards", before, now)
+	}
+}
+
+// Node 3 has disk 3 with volume 1, and disk 7 with volume 2. Only the smaller shard finds space.
+func TestOnlyLostDisksMayStayBehindWhenANodeRetires(t *testing.T) {
+	const full = "the other disks that e7.1 (2+1) may use have too little space for its data on disk 3"
+	scenarios{
+		"both disks are lost":         after(fails(3), fails(7)).expect(""),
+		"the blocked disk works":      after(fails(7)).expect(full),
+		"nothing lost can be rebuilt": after(fails(3)).expect(full),
+	}.run(t, migrating(addsDisk(3), stored(1, 64, 1, 7), hasFree(64, 2, 4, 5, 6)), refuses(&NodeRetire{Node: 3}))
 }

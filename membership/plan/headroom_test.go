@@ -105,3 +105,12 @@ func TestALayoutChangeYieldsToAnotherVolumesRebuild(t *testing.T) {
 		}
 	}
 }
+
+// thinVolume adds a thin volume whose first part is on the given disks.
+func thinVolume(k, m int, disks ...raid.DiskID) change {
+	return func(w *world) {
+		c := statetest.Create(Slot(w.State.NextVolume), k, m, 100<<10)
+		c.Thin, c.Disks = true, disks
+		w.Must(1, c)
+	}
+}

@@ -151,3 +151,96 @@ func TestADrainKeepsTheOfferedCapacity(t *testing.T) {
 		t.Errorf("%d bytes are offered during a drain, and %d before it", during, before)
 	}
 }
+
+// Each node has one disk.
+func TestWhatANewVolumeGets(t *testing.T) {
+	type request = membership.Create
+	const ssd, tooFew = membership.ClassSSD, "the default layout "
+	const onlyOne = ", but only 1 can take data now: the rest are down or drained; wait until they are back " +
+		"(see clade status), or choose a narrower layout with --layout 1+0 (no redundancy)"
+	preferred, named := membership.VolumeClass{Name: ssd}, membership.NamedClass("ssd")
+	down := func(nodes ...raid.NodeID) change {
+		return func(w *world) {
+			for _, n := range nodes {
+				dies(n)(w)
+			}
+		}
+	}
+	racks := func(names string) change { return func(w *world) { w.SetRacks(names) } }
+	awaits := func(w *world) { w.State.Defaults.AwaitedNodes = 2 }
+	for name, c := range map[string]struct {
+		nodes int
+		request
+		scenario
+	}{
+		"on one disk":            {1, request{}, after().expect("1+0")},
+		"on two disks of a node": {1, request{}, after(addsDisk(1)).expect("1+1 disk")},
+		"on one of several machines": {3, request{Disks: raid.DiskSet{1}}, after(onMachinesNamed("abc")).
+			expect("1+0")},
+		"on the nodes of one machine": {3, request{Disks: raid.DiskSet{1, 2}}, after(onMachinesNamed("aab")).
+			expect("1+1 node")},
+		"on the only machine": {3, request{}, after(onMachinesNamed("aaa")).expect("2+1")},
+		"by machine": {3, request{Domain: membership.DomainMachine}, after(onMachinesNamed("aab")).
+			expect("1+1 machine")},
+		"by node": {3, request{Domain: membership.DomainNode}, after(onMachinesNamed("aab")).
+			expect("2+1 node")},
+		"by rack, with one rack": {3, request{Domain: membership.DomainRack}, after(racks("aaa")).
+			expect("2+1 rack")},
+
+		"in a named class":        {4, request{Class: named}, after(ofClass(ssd, 1)).expect("1+0")},
+		"in a preferred class":    {4, request{Class: preferred}, after(ofClass(ssd, 1, 2)).expect("1+1")},
+		"which no disk has":       {4, request{Class: preferred}, after().expect("2+1")},
+		"which has no redundancy": {4, request{Class: preferred}, after(ofClass(ssd, 1)).expect("2+1")},
+		"which is on one node": {4, request{Class: preferred}, after(addsDisk(1), ofClass(ssd, 1, 5)).
+			expect("2+1")},
+		"on chosen disks of a named class": {4, request{Class: named, Disks: raid.DiskSet{1, 2}},
+			after(ofClass(ssd, 1, 2, 3)).expect("1+1")},
+		"in a named class that is too small": {4, request{Class: named, SizeBytes: 24 << 30},
+			after(racks("aabb"), ofClass(ssd, 1, 2, 3, 4)).expect("2+2")},
+		"too large to survive a rack": {4, request{SizeBytes: 24 << 30}, after(racks("aabb")).expect("2+1")},
+		"but thin": {4, request{SizeBytes: 24 << 30, Thin: true}, after(racks("aabb")).
+			expect("2+2")},
+
+		"a rack that is asked for is kept": {4, request{SizeBytes: 14 << 30, Domain: membership.DomainRack},
+			after(racks("aabb")).expect("1+1 rack")},
+		"while machines are awaited": {1, request{}, after(awaits).
+			expect("the cluster still waits for 2 of its machines; " +
+				"start all machines that --peers lists, or choose the layout with --layout")},
+		"all nodes are drained": {1, request{}, after(drains(1)).expect("all nodes with a working disk are drained; " +
+			"end the maintenance of a node: clade drain NODE --undo")},
+		"no disk works": {1, request{}, after(fails(1)).expect("no disk is available for a new volume; " +
+			"add one with clade disk add PATH, or see in clade status why the others are not in use")},
+		"one of three nodes is up": {3, request{}, after(down(2, 3)).expect(tooFew + "2+1 needs 3 nodes" + onlyOne)},
+		"one of two disks works": {1, request{}, after(addsDisk(1), fails(2)).
+			expect(tooFew + "1+1 needs 2 disks" + onlyOne)},
+	} {
+		scenarios{name: c.scenario}.run(t, storageWorld(c.nodes), func(w *world) string {
+			c.SizeBytes = max(c.SizeBytes, 1<<20)
+			c.Layout.UnitBytes = 64 << 10
+			offer, err := NewVolume(w.State, DiskHealth{Working: w.State.Working()}, c.request)
+			if err != nil {
+				return err.Error()
+			}
+			return strings.TrimSpace(offer.Create.Layout.Shards() + " " + string(offer.Create.Domain))
+		})
+	}
+}
+
+func TestOnlyAVolumeThatWouldNotFitGetsAnExtentSize(t *testing.T) {
+	for name, c := range map[string]struct {
+		mib       uint64
+		extentMiB uint32
+		changes   bool
+	}{
+		"it fits":                        {1024, 0, false},
+		"it needs smaller extents":       {2 << 10, 0, true},
+		"the operator has chosen a size": {2 << 10, 1024, false},
+	} {
+		s, wanted := storageWorld(4, hasFree(1000, 1, 2, 3, 4))(t).State, statetest.Create(1, 2, 1, c.mib)
+		wanted.ExtentMiB = c.extentMiB
+		offer, err := NewVolume(s, DiskHealth{Working: s.Working()}, *wanted)
+		if err != nil || (offer.Create.ExtentMiB != c.extentMiB) != c.changes {
+			t.Errorf("%s: extents of %d MiB: %v", name, offer.Create.ExtentMiB, err)
+		}
+	}
+}

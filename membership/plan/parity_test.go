@@ -1,6 +1,7 @@
 package plan
 
 import (
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
@@ -103,5 +104,54 @@ func TestDisksReservedForParityStayFree(t *testing.T) {
 	}
 	if v := m.State.Volume(1); v.Data.Layout.M != 1 || v.Planned != nil || v.Choice.Busy() {
 		t.Errorf("layout %+v, round %+v, choice %+v", v.Data.Layout, v.Planned, v.Choice)
+	}
+}
+
+// The volume is 2+1 on disks 1 to 3, and is to become 2+2.
+func TestWhichDisksAreReservedForParity(t *testing.T) {
+	const name = "e7.1 as 2+2 needs "
+	const noSpace = name + "512 MiB more, on disks that hold none of its shards, and there is not enough space"
+	type request = VolumeMove
+	mirrored := wantsLayout(1, 1, 1)
+	ssds := ofClass(ClassSSD, 1, 2, 3, 6)
+	for title, c := range map[string]struct {
+		request
+		scenario
+	}{
+		"the emptiest disk":       {request{Parity: 2}, after(hasFree(600, 4)).expect("[5] 512 MiB")},
+		"given as a layout":       {request{Layout: raid.Layout{K: 2, M: 2}}, after().expect("[4] 512 MiB")},
+		"beside an evacuation":    {request{Parity: 2}, after(evacuates(3), hasFree(0, 6)).expect("[4] 512 MiB")},
+		"the named disk":          {request{Parity: 2, For: raid.DiskSet{6}}, after().expect("[6] 0 MiB")},
+		"one of the chosen disks": {request{Parity: 2, Disks: raid.DiskSet{1, 2, 3, 6}}, after().expect("[6] 512 MiB")},
+		"one of the named class":  {request{Parity: 2, Class: ClassSSD}, after(ssds).expect("[6] 512 MiB")},
+		"a repeated request":      {request{Parity: 2}, after(wantsParity(6)).expect("[6] 512 MiB")},
+		"repeated with other disks": {request{Parity: 2, Disks: raid.DiskSet{1, 2, 3, 5}},
+			after(wantsParity(6)).expect("[5] 512 MiB")},
+		"beside another volume's parity": {request{Parity: 2}, after(stored(1, 64, 1, 2),
+			applies(&VolumeMove{Vol: 2, Parity: 2, For: raid.DiskSet{6}})).expect("[4] 512 MiB")},
+		"after a request for another layout": {request{Layout: raid.Layout{K: 2, M: 2}}, after(mirrored).
+			expect("[] 0 MiB")},
+		"while that one is discarded": {request{Layout: raid.Layout{K: 2, M: 2}},
+			after(mirrored, plansLayout, undone).expect("[] 0 MiB")},
+
+		"no disk has space": {request{Parity: 2}, after(hasFree(0, 4, 5, 6)).expect(noSpace)},
+		"no disk of its class has": {request{Parity: 2}, after(ssds, inClassSSD(1, true), hasFree(0, 6)).
+			expect(noSpace + ", counting only the disks of class ssd")},
+		"no chosen disk has": {request{Parity: 2, Disks: raid.DiskSet{1, 2, 3, 6}}, after(hasFree(0, 6)).
+			expect(noSpace)},
+		"both a parity and a layout": {request{Parity: 2, Layout: raid.Layout{K: 2, M: 2}}, after().
+			expect(`name the disks, and the layout or the parity of volume "v1", or undo its migration`)},
+		"too few disks are chosen": {request{Parity: 2, Disks: raid.DiskSet{1, 2, 3}},
+			after().expect(name + "disks on 4 nodes, but the chosen disks provide 3")},
+		"the volume lacks disks": {request{Parity: 2}, after(tooFewDisks).
+			expect("e7.1 (2+1) has too few working disks, and can be migrated only while it is served")},
+	} {
+		c.Vol = 1
+		scenarios{title: c.scenario}.run(t, migrating(), func(w *world) string {
+			if why := refuses(&c.request)(w); why != "" {
+				return why
+			}
+			return fmt.Sprint(c.For, " ", c.MiB, " MiB")
+		})
 	}
 }

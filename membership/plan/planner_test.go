@@ -85,6 +85,8 @@ func (w *world) plan() string {
 			out = append(out, fmt.Sprintf("end %d", b.LV))
 		case *NodeRemove:
 			out = append(out, fmt.Sprintf("remove n%d", b.Node))
+		case *SetWinner:
+			out = append(out, fmt.Sprintf("winner %q", b.Rack))
 		case nil:
 			if d.Revoke != nil {
 				out = append(out, fmt.Sprintf("revoke n%d.%d", d.Revoke.Node, d.Revoke.Term))

@@ -82,3 +82,43 @@ func TestAWeakNodeIsTheLastToTakeOver(t *testing.T) {
 	w.Must(2, &NodeDead{Node: 1, Term: 1})
 	w.want("n2 is starved", "takeover v1 1->2 n3")
 }
+
+func TestWhenAWeakOwnerKeepsItsVolume(t *testing.T) {
+	starved := reports(func(h *NodeHealth) { h.Starved = true }, 1)
+	misses := func(to, from int) change {
+		return func(w *world) {
+			for i := range w.node(to).Heard {
+				if b := &w.node(to).Heard[i]; int(b.Node) == from {
+					b.Missed = lossyBeacons
+				}
+			}
+		}
+	}
+	recovers := reports(func(h *NodeHealth) { h.Starved = false }, 1)
+	lossyOwner := inTurn(misses(2, 1), misses(3, 1))
+	beacons := func(edit func(*HeardBeacon)) change {
+		return reports(func(h *NodeHealth) { edit(&h.Heard[0]) }, 3) // those of node 1
+	}
+	nvmeOnly := inTurn(nodeIs(1, func(n *Node) { n.NVMe = "a:4420" }), nodeIs(2, func(n *Node) { n.NVMe = "b:4420" }),
+		volumeIs(1, func(v *Volume) { v.Access = Access{Restricted: true, Hosts: []Host{{Name: "x", NVMeIndex: 1}}} }))
+	scenarios{
+		"n2 is on hold": after(starved, onHold(2)).expect("handoff v1 n3"),
+		"n2 is drained": after(starved, drains(2)).expect("handoff v1 n3"),
+		"the volume is being salvaged": after(starved,
+			volumeIs(1, func(v *Volume) { v.Data.GoneForGood = raid.DiskSet{3} })).expect(""),
+		"it has recovered": after(starved, decides("handoff v1 n2"), waits(judgeAnewNs), recovers).expect(""),
+		"its one weak spell is forgotten after a day": after(starved, decides("handoff v1 n2"), recovers,
+			waits(2*shunMaxNs), decides(""), starved, decides("handoff v1 n2"), owns(2, 1), stored(2, 64, 1, 2, 3),
+			owns(2, 2), recovers, drains(3), waits(shunMinNs)).expect("handoff v1 n1"),
+		"both peers miss its beacons": after(lossyOwner).expect("handoff v1 n2"),
+		"only one does":               after(misses(2, 1)).expect(""),
+		"one does on another path": after(lossyOwner, beacons(func(b *HeardBeacon) { b.Path = 1 })).
+			expect(""),
+		"one did long ago": after(lossyOwner, beacons(func(b *HeardBeacon) { b.AtNs = 1 })).
+			expect(""),
+		"n2 also misses those of n3":   after(lossyOwner, misses(2, 3)).expect(""),
+		"n3 also misses those of n2":   after(lossyOwner, misses(3, 2)).expect(""),
+		"an NVMe volume, a lossy port": after(nvmeOnly, lossyOwner).expect(""),
+		"an NVMe volume, no CPU time":  after(nvmeOnly, starved).expect("handoff v1 n2"),
+	}.run(t, func(t *testing.T) *world { return weakWorld(t, 1, noLoss) }, (*world).plan)
+}

@@ -71,7 +71,11 @@ const manyVolumes = 4 * takeoverVolumes
 
 // newLargeWorld returns three nodes, of which the first owns manyVolumes.
 func newLargeWorld(t *testing.T) *world {
-	w := newWorld(t, 3, 1)
+	return newWorld(t, 3, 1).enlarged()
+}
+
+// enlarged copies the only volume until there are manyVolumes.
+func (w *world) enlarged() *world {
 	first := w.State.Volumes[0]
 	for id := raid.VolumeID(2); id <= manyVolumes; id++ {
 		v, data := *first, *first.Data
