@@ -94,3 +94,37 @@ func TestAStartCarriesItsWatermark(t *testing.T) {
 		t.Errorf("decoded as %+v: %v", got, err)
 	}
 }
+
+func TestOptionalFieldsSurviveTheWire(t *testing.T) {
+	acks := []raid.PeerAck{{Disk: 2, Seq: 8}, {Disk: 3, Seq: 9}}
+	pooled := &raid.InSyncList{Places: raid.Places{Extents: 3, Pooled: 2, Moved: 5}}
+	for name, m := range map[string]*message{
+		"acks in a Prepare": {Request: &raid.ReqPrepare{Rec: &raid.Record{}, PeerAcks: acks}},
+		"acks in a Commit":  {Request: &raid.ReqCommit{PeerAcks: acks}},
+		"acks and bad blocks in a report": {Reply: &raid.DiskReply{Kind: raid.RepReport,
+			Report: &raid.Report{PeerAcks: acks, BadBlocks: true}}},
+		"the extents of a pool": {Request: &raid.ReqInSyncList{InSyncList: pooled}},
+		"a history":             {History: &wire.History{Voter: true, Term: 3}},
+	} {
+		if got, err := wiretest.Read(wiretest.Frame(t, m)); err != nil || !reflect.DeepEqual(got, m) {
+			t.Errorf("%s: decoded as %+v: %v", name, got, err)
+		}
+	}
+}
+
+// An encrypted connection authenticates these bytes. Its receiver checks all other frames.
+func TestOnlyDiskRepliesAreSentWithoutAChecksum(t *testing.T) {
+	encrypted := wire.ReadsAll
+	encrypted.Unsummed = true
+	for i, m := range wiretest.Samples() {
+		frame := wiretest.FrameFor(t, m, encrypted)
+		body := frame[wire.FrameHeaderBytes:]
+		unsummed, exempt := wire.CheckFrame(frame, body) != nil, wire.MayBeUnsummed(body)
+		if want := m.Reply != nil; unsummed != want || exempt != want {
+			t.Errorf("message %d lacks a checksum: %v, is accepted without one: %v", i, unsummed, exempt)
+		}
+	}
+	if wire.MayBeUnsummed(nil) {
+		t.Error("an empty frame is accepted without a checksum")
+	}
+}
