@@ -100,3 +100,66 @@ func TestReadsProveNothingWhereWritesHaveStopped(t *testing.T) {
 		}
 	}
 }
+
+// repeatRead sends the same large read to a volume several times, and returns the time afterwards.
+func repeatRead(ports *Clients, nowNs int64, mac aoe.MAC, times int, apartNs int64) int64 {
+	for range times {
+		nowNs += apartNs
+		ports.Asked(nowNs, 0, mac, 1, &aoe.Action{Kind: aoe.ActionRead, Sectors: 16})
+	}
+	return nowNs
+}
+
+func TestAClientIsBlamedOnlyAfterManyRepeatsOverSeconds(t *testing.T) {
+	for name, c := range map[string]struct {
+		times   int
+		apartNs int64
+		blamed  bool
+	}{
+		"many repeats over seconds":      {20, 300 * ms, true},
+		"a short burst":                  {20, 100 * ms, false},
+		"a program that rereads a block": {100, 50 * ms, false},
+		"a few repeats":                  {5, second, false},
+		"a periodic check":               {20, 30 * second, false},
+	} {
+		var ports Clients
+		ports.Asked(second, 0, aoe.MAC{2}, 1, &aoe.Action{Kind: aoe.ActionWrite, Sectors: 16})
+		nowNs := repeatRead(&ports, 10*second, aoe.MAC{2}, c.times, c.apartNs)
+		if got := ports.Narrow(nowNs, 1); (len(got) == 1) != c.blamed || len(ports.Narrow(nowNs, 2)) > 0 {
+			t.Errorf("%s: %v", name, got)
+		}
+	}
+}
+
+func TestAVerifyShowsNothingAboutLargeFrames(t *testing.T) {
+	var ports Clients
+	verify := &aoe.Action{Kind: aoe.ActionVerify, Sectors: 16}
+	if got := ports.Asked(second, 0, aoe.MAC{2}, 1, verify); got != PassageUnknown {
+		t.Errorf("it shows %d", got)
+	}
+}
+
+func TestNewClientsReplaceThoseThatHaveLeft(t *testing.T) {
+	var ports Clients
+	for i := range clientPortsMax {
+		repeatRead(&ports, second, aoe.MAC{2, 1, byte(i)}, 1, 0)
+	}
+	nowNs := repeatRead(&ports, second, aoe.MAC{2}, 20, 300*ms)
+	if got := ports.Narrow(nowNs, 1); len(got) > 0 {
+		t.Errorf("the full table has grown: %v", got)
+	}
+	nowNs = repeatRead(&ports, nowNs+ClientGoneNs, aoe.MAC{2}, 20, 300*ms)
+	if got := ports.Narrow(nowNs, 1); len(got) != 1 {
+		t.Errorf("after the other clients have left: %v", got)
+	}
+}
+
+func TestScatteredReadsAreNoRepeats(t *testing.T) {
+	var ports Clients
+	for i := range int64(500) {
+		read := &aoe.Action{Kind: aoe.ActionRead, LBA: uint64(i * i * 16), Sectors: 16}
+		if got := ports.Asked(second+i*10*ms, 0, aoe.MAC{2}, 1, read); got != PassageRead {
+			t.Fatalf("read %d shows %d", i, got)
+		}
+	}
+}

@@ -50,3 +50,16 @@ func TestMissedBeacons(t *testing.T) {
 		}
 	}
 }
+
+func TestASilenceOrARestartBeginsANewCount(t *testing.T) {
+	for name, next := range map[string]uint64{"a silence": 40 + lossGap + 1, "a restart": 1} {
+		var l loss
+		for seq := range uint64(21) {
+			l.beacon(2 * seq)
+		}
+		l.beacon(next)
+		if l.missed() != 0 {
+			t.Errorf("after %s, %d beacons count as missed", name, l.missed())
+		}
+	}
+}
