@@ -28,12 +28,14 @@ func (f *frontend) Occupant(slot membership.Slot) string {
 	return ""
 }
 
-// admitting reports whether a volume or an exported snapshot takes a host's request now.
+// admitting reports whether a volume or an exported snapshot takes a host's request now. During a
+// handoff they take none, even if its frame cannot be forwarded: the next owner executes the
+// forwarded writes last, and would overwrite what was acknowledged here after them (A.4.9).
 func (v *Volume) admitting(read bool) bool {
 	if of := v.shown.of; of != nil {
 		return of.handoff.beganNs == 0 && of.Admitting(read, true)
 	}
-	return v.Admitting(read, false)
+	return v.handoff.beganNs == 0 && v.Admitting(read, false)
 }
 
 // read admits a read of a volume or of an exported snapshot.
