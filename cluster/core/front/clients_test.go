@@ -120,7 +120,11 @@ func TestClientReportsOfManyVolumes(t *testing.T) {
 		seen := map[membership.Slot]bool{}
 		for range ns / beatNs {
 			nowNs += beatNs
-			for _, r := range own.Reports(nowNs) {
+			reports := own.Reports(nowNs)
+			if len(reports) > clientsTellMax {
+				t.Fatalf("a heartbeat has %d reports", len(reports))
+			}
+			for _, r := range reports {
 				seen[r.Slot] = true
 			}
 		}

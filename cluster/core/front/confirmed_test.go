@@ -52,3 +52,63 @@ func TestAStrictVolumeConfirmsItsATAErrors(t *testing.T) {
 		t.Errorf("the reply is %+v, want a read error", reply)
 	}
 }
+
+// A paused owner may not know that the settings or the size have changed.
+func TestWhichAnswersOfAStrictVolumeWaitForTheDisks(t *testing.T) {
+	n := newNode(t, strict)
+	n.change(func(c *membership.Volume) { c.Control.Reserved = []aoe.MAC{aoeHost} })
+	for _, c := range []struct {
+		name    string
+		request frame
+		waits   bool
+		want    string
+	}{
+		{"the mask", n.readMask(), true, success},
+		{"the reservation", aoe.AppendReserveRequest(nil, n.header(), aoe.ReserveRead, nil), true, success},
+		{"a reserved volume", n.read(0).from(otherAoEHost), true, failure},
+		{"a read beyond the end", n.read(1 << 30), true, failure},
+		{"the config string", n.query(), false, success},
+		{"IDENTIFY", n.identify(), false, success},
+		{"the power mode", n.ata(aoe.ATACheckPower, 0, 0), false, success},
+		{"an unknown command", n.ata(0x01, 0, 0), false, failure},
+	} {
+		n.diskStuck = true
+		early := n.ask(c.request)
+		n.diskStuck = false
+		n.run(10 * ms)
+		if (early == silence) != c.waits {
+			t.Errorf("%s: %s without the disks", c.name, early)
+		}
+		n.expect(c.name, c.request, c.want)
+	}
+}
+
+func TestUnconfirmedAnswersAreDropped(t *testing.T) {
+	n := newIdleNode(t, strict)
+	n.diskStuck = true
+	for range submittedMax + 1 {
+		n.send(n.readMask())
+		n.submit(Request{Op: OpRead})
+	}
+	n.turn()
+	if got, want := n.fr.Stats.DropInitiator, uint64(submittedMax+1-n.v.framesMax()+1); got != want {
+		t.Errorf("%d requests exceed their host's share, want %d", got, want)
+	}
+	n.skip(second)
+	n.sent = nil
+	n.v.DropQueued()
+	n.run(10 * ms)
+	if got := n.fr.Latencies.Expired; got > 0 {
+		t.Errorf("%d refusals count as expired I/O", got)
+	}
+	if len(n.sent) > 0 || n.count(hostio.Dropped) != submittedMax+1 {
+		t.Errorf("%d frames are sent, and %d commands dropped", len(n.sent), n.count(hostio.Dropped))
+	}
+}
+
+func TestOtherVolumesSendTheirErrorsImmediately(t *testing.T) {
+	s := newSubmitter(t)
+	s.write(1, web, 1)
+	s.fr.finish(s.v, raid.Completion{Kind: blockmap.DoneNoSpace})
+	s.expect(hostio.Result{Handle: 1, Status: hostio.NoSpace})
+}

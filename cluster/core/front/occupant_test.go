@@ -12,7 +12,6 @@ func TestOnlyANodeThatKnowsNamesTheOccupant(t *testing.T) {
 	fr.cfg.PathMACs, fr.Known.NextVolume = []aoe.MAC{{2, 9}}, v.ID+1
 	host, stranger := aoe.MAC{2, 1}, aoe.MAC{2, 2}
 	fr.Clients.mayUse(v, &aoe.Request{Src: host}, 0, true, fr.now)
-	const silence = "(silence)"
 	check := func(when string, from aoe.MAC, want string) {
 		t.Helper()
 		request := aoe.AppendOccupantRequest(nil, aoe.Header{Dst: aoe.Broadcast, Src: from, Shelf: 7, Slot: 1})
@@ -38,4 +37,23 @@ func TestOnlyANodeThatKnowsNamesTheOccupant(t *testing.T) {
 	fr.Known.NextVolume = v.ID + 1
 	fr.Tick(fr.now + 60*second)
 	check("without a lease", host, silence)
+}
+
+func TestWhoIsToldTheOccupantOfASlot(t *testing.T) {
+	for name, c := range map[string]struct {
+		script string
+		shelf  uint16
+		want   string
+	}{
+		"a host that has closed the volume": {"write close", 7, success},
+		"not after its deletion":            {"write close delete", 7, silence},
+		"not for another target's shelf":    {"write", 8, silence},
+	} {
+		n := newEmptyNode(t)
+		n.v = n.serve(0)
+		n.play(c.script)
+		if got := n.ask(frame(aoe.AppendOccupantRequest(nil, n.header())).broadcast(c.shelf, 0)); got != c.want {
+			t.Errorf("%s: %s", name, got)
+		}
+	}
 }

@@ -2,6 +2,7 @@ package front
 
 import (
 	"bytes"
+	"reflect"
 	"slices"
 	"testing"
 
@@ -222,5 +223,29 @@ func TestTheJournalKnowsTheRangeOfASubmittedWrite(t *testing.T) {
 	h := r.journalHeader(0)
 	if offset, length := writtenBy(&h); offset != r.Offset || length != r.Bytes || h.Path != raid.NoPath {
 		t.Errorf("it has %d bytes at %d, from path %d", length, offset, h.Path)
+	}
+}
+
+func TestTheOperationsOfSubmit(t *testing.T) {
+	for name, c := range map[string]struct {
+		options []createOption
+		r       Request
+		want    hostio.Result
+	}{
+		"a verify":          {nil, Request{Op: OpVerify, Bytes: 512}, hostio.Result{Status: hostio.Done}},
+		"a read of zeros":   {nil, Request{Op: OpRead, Zeros: true, Bytes: 512}, hostio.Result{Status: hostio.Invalid}},
+		"a search if thick": {nil, Request{Op: OpFind, Bytes: 512}, hostio.Result{Status: hostio.Invalid}},
+		"a search": {[]createOption{thin}, Request{Op: OpFind, Bytes: 512},
+			hostio.Result{Status: hostio.Done, Found: hostio.Extent{From: 8192, To: 12288}}},
+		"a search beyond the end": {[]createOption{thin}, Request{Op: OpFind, Bytes: 512, Offset: 1 << 40},
+			hostio.Result{Status: hostio.Invalid}},
+	} {
+		n := newNode(t, c.options...)
+		n.ask(n.write(16, 8, 1))
+		c.want.Handle = n.submit(c.r)
+		n.run(10 * ms)
+		if got := n.result(c.want.Handle); !reflect.DeepEqual(got, c.want) {
+			t.Errorf("%s: %+v", name, got)
+		}
 	}
 }

@@ -146,3 +146,45 @@ func TestARetryDoesNotOvertakeAnotherHostsWaitingWrite(t *testing.T) {
 	s.pass(200 * ms)
 	s.expect(hostio.Result{Handle: 4, Status: hostio.Done, Data: filled(1)})
 }
+
+func TestAFullWindowIsNotReportedAsALimit(t *testing.T) {
+	s := overloaded(t)
+	s.stall(2 * limitPauseNs)
+	if s.fr.Open(s.v) || s.v.Throttle(s.fr.now).Waiting != 0 {
+		t.Errorf("the write is admitted, or counts as throttled: %+v", s.v.Throttle(s.fr.now))
+	}
+	s.limit()
+	if got := s.v.Throttle(s.fr.now); got.Waiting != 1 {
+		t.Errorf("with a limit too: %+v", got)
+	}
+}
+
+func TestASuspensionOpensTheWindowForReads(t *testing.T) {
+	s := overloaded(t)
+	s.read(101, db)
+	s.v.Owner.Turn() // the disk never gets these requests
+	s.v.Owner.Connected(s.fr.now, 1, false)
+	s.stall(second)
+	s.fr.Step(s.v)
+	s.v.Owner.Turn()
+	s.fr.Open(s.v)
+	if s.fr.Stats.Reads != 1 {
+		t.Errorf("the read still waits; suspended: %v", s.v.Owner.Suspended())
+	}
+}
+
+func TestSlowReadsOfAnExportCloseNoWindow(t *testing.T) {
+	n, export := newExport(t)
+	n.moveTo(n.v, 1)
+	n.run(10 * ms)
+	n.v = export
+	n.submit(Request{Op: OpRead, Bytes: 512})
+	n.skip(windowShrinkNs + ms)
+	n.run(10 * ms)
+	for range 2 * windowMin {
+		n.submit(Request{Op: OpRead, Bytes: 512})
+	}
+	if got := n.fr.Stats.Reads; got != 1+2*windowMin {
+		t.Errorf("%d reads are admitted", got)
+	}
+}
