@@ -129,8 +129,21 @@ func TestWhenALostSnapshotIsRepeated(t *testing.T) {
 		seconds []int
 	}{
 		"the delay doubles": {func(*node) {}, []int{10}},
-		"a broken connection ends the delay": {func(n *node) {
+		"a follower that caught up starts from scratch": {func(n *node) {
+			n.receive(acknowledgement(4, startIndex+1))
 			n.wait(1)
+			n.opt.SnapshotEntries, n.opt.KeepEntries = 1, 1
+			for range 3 {
+				n.receive(proposal(drain(t, 2)))
+				n.receive(acknowledgement(2, n.View().Last))
+			}
+			n.Unreachable(4)
+		}, []int{0, 5}},
+		"a broken connection restarts the delay": {func(n *node) {
+			for range 30 {
+				n.receive(message(raftpb.MsgHeartbeatResp, 2, n.raftTerm()))
+				n.wait(10)
+			}
 			n.Unreachable(4)
 			n.wait(1)
 		}, []int{0, 10}},

@@ -169,8 +169,7 @@ func TestWhyAHandoffWouldCutOffAHost(t *testing.T) {
 			expect("none of its SAN paths works"),
 		"a third node serves more": after(connects("x,x,xy")).
 			expect("host y has no NVMe/TCP path to it; see clade status"),
-		"no node serves both":                      after(connects(",,"), connects("x,x,y")).expect(""),
-		"the target serves one, another the other": after(connects(",y,x")).expect(""),
+		"no node serves both": after(connects(",,"), connects("x,x,y")).expect(""),
 		"only a witness serves more": after(connects("x,x,x"), noSAN(1, 2),
 			nodeIs(3, func(n *Node) { n.Witness = true })).expect(""),
 		"two others serve one each": after(connects(",x,y")).expect(""),
@@ -181,9 +180,11 @@ func TestWhyAHandoffWouldCutOffAHost(t *testing.T) {
 		"the owner has restarted": after(connects("x,x,"), reboots(1)).expect(unknown),
 		"the owner was never heard": after(connects("x,x,"), func(w *world) { w.h.Nodes = w.h.Nodes[1:] }).
 			expect(unknown),
-		"the owner is dead":       after(connects("x,x,"), dies(1)).expect(""),
-		"the target is the owner": after(owns(2, 1), connects("xy,x,")).expect(""),
-		"the volume has no owner": after(connects(",x,"), volumeIs(1, func(v *Volume) { v.Data.Owner = 0 })).expect(""),
+		"the owner is dead":                  after(connects("x,x,"), dies(1)).expect(""),
+		"each of two other nodes serves one": after(owns(3, 1), connects("x,y,")).expect(""),
+		"the target is the owner":            after(owns(2, 1), connects("xy,x,")).expect(""),
+		"the volume has no owner": after(connects(",x,"), volumeIs(1, func(v *Volume) { v.Data.Owner = 0 })).
+			expect(""),
 	}.run(t, func(t *testing.T) *world { return transportWorld(t, "bbb", "Axy", 1) }, func(w *world) string {
 		return HandoffObstacle(w.State, &w.h, w.vol(), w.State.Node(2), w.now)
 	})
@@ -257,4 +258,11 @@ func TestAHostGetsMoreTimeWithEachOwner(t *testing.T) {
 	w.activate(1, 2, 3)
 	w.wantWithin(2*strandedNs, "the host may be connecting again", "")
 	w.wantWithin(300*ms, "it has not", "handoff v1 n3")
+}
+
+func TestOnlyTheFirstOwnerWithoutAListenerIsLeftImmediately(t *testing.T) {
+	w := transportWorld(t, "aan", "x", 1)
+	w.want("the first owner", "handoff v1 n3")
+	w.own(1, 2)
+	w.wantWithin(strandedNs, "the volume has come back to such a node", "")
 }

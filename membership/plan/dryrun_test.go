@@ -243,7 +243,10 @@ func TestWhichBlockedMigrationsRefuseAnEvacuation(t *testing.T) {
 		"nor if only another lost disk can": after(hasFree(64, 1), stored(1, 64, 6, 1), frozen(1), frozen(2),
 			hasFree(600, 2), fails(3), fails(6), evacuates(6)).
 			expect("e7.1 (2+1) may have lost disks permanently, and cannot be migrated until it is fully redundant"),
-		"nor if only another disk can":          after(fails(3), evacuates(1), hasFree(0, 6)).expect(full(1, 3)),
+		"nor if only another disk can": after(fails(3), evacuates(1), hasFree(0, 6)).expect(full(1, 3)),
+		"or of another lost disk": after(addsDisk(2), hasFree(512, 1), stored(1, 512, 1, 7), fails(3), fails(7),
+			evacuates(7)).
+			expect("the other disks that e7.3 (1+1) may use have too little space for its data on disk 7"),
 		"nor at the cost of another evacuation": after(fails(3), evacuates(4)).expect(full(2, 4)),
 	}.run(t, start, refuses(&DiskEvacuate{Disk: 3, Gen: 1}))
 	scenarios{

@@ -169,3 +169,18 @@ func TestASmallClusterGivesNoGraceForStalls(t *testing.T) {
 	dies(1)(w)
 	w.wantCount("after a stall", "takeover", strainedVolumes+1)
 }
+
+func TestEvenVolumesInUseAreTakenOverInBatches(t *testing.T) {
+	w := newLargeWorld(t)
+	w.h.InUse = func(raid.VolumeID) bool { return true }
+	dies(1)(w)
+	w.wantCount("n1 is dead", "takeover", takeoverVolumes)
+}
+
+func TestADeadNodeDoesNotExcuseASilentSAN(t *testing.T) {
+	w := newLargeWorld(t)
+	inTurn(reports(func(h *NodeHealth) { h.Prompt = true }, 1, 2), deaf(1), dies(3), silentFor(graceMaxNs, 3))(w)
+	w.plan()
+	w.pass(50 * ms)
+	w.wantCount("n1 is deaf", "handoff", takeoverVolumes)
+}

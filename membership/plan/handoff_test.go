@@ -39,7 +39,8 @@ func movedAround(times int) change {
 }
 
 func TestAVolumeLeavesAnOwnerThatLacksItsDisks(t *testing.T) {
-	suspended := ownersReport(VolumeHealth{Vol: 1, Suspended: true}, VolumeHealth{Vol: 1}, VolumeHealth{Vol: 99})
+	suspended := ownersReport(VolumeHealth{Vol: 1, Suspended: true}, VolumeHealth{Vol: 1},
+		VolumeHealth{Vol: 99, Suspended: true})
 	cutOff := reaches(raid.DiskSet{1}, 1)
 	soFar := func(w *world) {
 		if got := within(cutOffNs - 100*ms)(w); got != "" {
@@ -47,8 +48,10 @@ func TestAVolumeLeavesAnOwnerThatLacksItsDisks(t *testing.T) {
 		}
 	}
 	scenarios{
-		"another node has them":    after(suspended, cutOff, soFar).expect("handoff v1 n2"),
-		"no node has them":         after(suspended, reaches(raid.DiskSet{1}, 1, 2, 3)).expect(""),
+		"another node has them": after(suspended, cutOff, soFar).expect("handoff v1 n2"),
+		"no node has them":      after(suspended, reaches(raid.DiskSet{1}, 1, 2, 3)).expect(""),
+		"the owner was never heard": after(suspended, noSAN(2, 3), func(w *world) { w.h.Nodes = w.h.Nodes[1:] }).
+			expect(""),
 		"the owner reaches all":    after(suspended).expect(""),
 		"the owner reaches enough": after(suspended, reaches(raid.DiskSet{1, 2}, 1)).expect(""),
 		"only another volume is suspended": after(noBalancing, stored(2, 64, 1, 2, 3), cutOff,
@@ -173,8 +176,10 @@ func TestHoldOffsDelayOnlyOptionalHandoffs(t *testing.T) {
 		"the new owner loses both":      after(failsOver, noSAN(2)).expect("handoff v1 n3"),
 		"the new owner filters the MACs": after(failsOver,
 			ownersReport(VolumeHealth{Vol: 1, Unreached: true}, VolumeHealth{Vol: 1})).expect("handoff v1 n1"),
-		"later, a third owner loses one too": after(failsOver, waits(3e9), failsAgain, waits(2e9), calm(1e9),
+		"a short calm does not reset the hold-off": after(failsOver, waits(3e9), calm(1e9), failsAgain, waits(2e9),
 			unplugged(3)).expect(""),
+		"a long one does": after(failsOver, waits(3e9), calm(handoffCalmNs), failsAgain, waits(2e9), unplugged(3),
+			firstPath(func(p *PathHealth) { p.Carrier = true }, 2)).expect("handoff v1 n1"),
 		"the new owner is drained": after(failsOver, drains(2)).expect("handoff v1 n3"),
 	}.run(t, worldOf(3, 1), within(1e9))
 }
@@ -197,14 +202,15 @@ func TestWhichFailuresPutALinkOnHold(t *testing.T) {
 		"it has just restarted":           after(failed, deaf(2), restarted(2)).expect("n2 1x 20 s"),
 		"its carrier comes back last": after(quiet, loses, unplugged(1, 2, 3), quiet, waits(10e9), quiet,
 			firstPath(func(p *PathHealth) { p.Carrier = true }, 1, 3)).expect("n2 1x 30 s"),
-		"an idle node goes deaf":          after(deaf(2)).expect(""),
-		"an owner goes deaf":              after(deaf(1), losesVolume).expect("n1 1x 30 s"),
-		"no other node could serve":       after(deaf(1), reaches(nil, 2, 3), quiet, waits(50*ms)).expect(""),
-		"a new process hears nothing yet": after(deaf(1), restarted(1), losesVolume).expect(""),
-		"an owner has no SAN":             after(noSAN(1), losesVolume).expect(""),
-		"the previous leader's hold":      after(adopts(3, 100e9)).expect("n2 3x 100 s"),
-		"it is longer than the own one":   after(failed, adopts(3, 100e9)).expect("n2 3x 100 s"),
-		"it is shorter than the own one":  after(failed, adopts(3, 5e9)).expect("n2 1x 20 s"),
+		"an idle node goes deaf":           after(deaf(2)).expect(""),
+		"an owner goes deaf":               after(deaf(1), losesVolume).expect("n1 1x 30 s"),
+		"no other node could serve":        after(deaf(1), reaches(nil, 2, 3), quiet, waits(50*ms)).expect(""),
+		"an owner has never had a carrier": after(unplugged(1), losesVolume).expect("n1 1x 30 s"),
+		"a new process hears nothing yet":  after(deaf(1), restarted(1), losesVolume).expect(""),
+		"an owner has no SAN":              after(noSAN(1), losesVolume).expect(""),
+		"the previous leader's hold":       after(adopts(3, 100e9)).expect("n2 3x 100 s"),
+		"it is longer than the own one":    after(failed, adopts(3, 100e9)).expect("n2 3x 100 s"),
+		"it is shorter than the own one":   after(failed, adopts(3, 5e9)).expect("n2 1x 20 s"),
 	}.run(t, worldOf(3, 1), func(w *world) string {
 		w.plan()
 		return joined(w.p.LinkHolds(w.now), func(h LinkHold) string {
@@ -299,7 +305,13 @@ func TestAnotherPortIsTriedOnlyIfTheFaultCouldBeTheOwners(t *testing.T) {
 		return firstPath(func(p *PathHealth) { p.Full, p.SmallOnly = full, smallOnly }, 1)
 	}
 	scenarios{
-		"with its only peer":                         after(passes(0, 1)).expect("handoff v1 n2"),
+		"with its only peer": after(passes(0, 1)).expect("handoff v1 n2"),
+		"its volume is deleted meanwhile": after(passes(0, 1), func(w *world) {
+			w.wantWithin(2*guessAfterNs, "the first guess", "handoff v1 n2")
+			released(1)(w)
+			d := w.vol().Data
+			w.Must(1, &Delete{Vol: 1, Epoch: d.Epoch, Ver: d.Ver})
+		}).expect(""),
 		"with one of two peers":                      after(passes(1, 1)).expect(""),
 		"with both peers, who lose each other's too": after(passes(0, 2)).expect(""),
 	}.run(t, worldOf(3, 1), within(2*guessAfterNs))

@@ -210,3 +210,12 @@ func TestHowLongADiskThatFailedToAllocateIsAvoided(t *testing.T) {
 		return w.vol().Planned.Disks().Text()
 	})
 }
+
+// The planned shards would extend a copy of the first extent, which no longer exists.
+func TestAPlanThatContinuesADiscardedLayoutChangeIsCancelled(t *testing.T) {
+	w := storageWorld(6, stored(2, 2048, 1, 2, 3), wantsLayout(1, 1, 1), plansLayout)(t)
+	w.vol().Planned.Shards = w.vol().Planned.Shards[2:]
+	if got := w.cancelReason(); got != "the volume has changed since the migration was planned" {
+		t.Errorf("the reason is %q", got)
+	}
+}

@@ -274,7 +274,8 @@ func TestWhenAnUnfitSpareIsReported(t *testing.T) {
 			expect("0"),
 		"the disk is still in sync":   after(diskBecomes(3, DiskFailed), tooSmall).expect("0"),
 		"the disk is being evacuated": after(fails(3), tooSmall, evacuates(3)).expect("0"),
-		"the disk is empty": after(fails(3), orphans(4), func(w *world) { w.State.Volumes = nil }).
+		"the disk is empty": after(fails(3), orphans(1), orphans(2), orphans(4),
+			func(w *world) { w.State.Volumes = nil }).
 			expect("0"),
 		"the disk was removed":   after(func(w *world) { w.State.Disks = w.State.Disks[:2] }).expect("0"),
 		"the cluster is too old": after(fails(3), tooSmall, atLevel(CapGiveUp)).expect("0"),

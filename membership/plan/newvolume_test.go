@@ -244,3 +244,19 @@ func TestOnlyAVolumeThatWouldNotFitGetsAnExtentSize(t *testing.T) {
 		}
 	}
 }
+
+func TestAVolumeOnAllDisksCanFillThem(t *testing.T) {
+	s := storageWorld(3, hasFree(10<<10+1, 1, 2, 3))(t).State
+	offer, err := NewVolume(s, DiskHealth{Working: s.Working()}, *statetest.Create(1, 2, 1, 1))
+	if want := uint64(2*(10<<10+1)) << 20; err != nil || offer.LargestBytes != want {
+		t.Errorf("%d bytes are offered, want %d: %v", offer.LargestBytes, want, err)
+	}
+}
+
+func TestADiskThatItsNodeCannotOpenGetsNoShards(t *testing.T) {
+	health := DiskHealth{Working: raid.DiskSet{1, 2}, Missing: raid.DiskSet{3}}
+	_, err := NewVolume(storageWorld(3)(t).State, health, *statetest.Create(1, 0, 0, 1))
+	if !errors.Is(err, membership.ErrTooFewDomains) {
+		t.Errorf("got %v, want %v", err, membership.ErrTooFewDomains)
+	}
+}

@@ -127,6 +127,8 @@ func TestWhereAShardGoes(t *testing.T) {
 		"off a destination that is evacuated": after(evacuates(3), plansShard(MoveEvacuate, 3, 4), begins,
 			evacuates(4)).
 			expect("v1 4>5 leaves"),
+		"back, if its source may stay": after(plansShard(MoveRebalance, 3, 4), begins, evacuates(4)).
+			expect("v1 4>3 leaves"),
 		"into the space of a cancelled migration": after(evacuates(3), plansShard(MoveEvacuate, 3, 4), begins,
 			hasFree(0, 4, 5), drops).expect(to4),
 	}.run(t, storageWorld(5, stored(2, 1024, 1, 2, 3), hasFree(5<<10, 5)), (*world).schedule)
@@ -158,7 +160,7 @@ func TestWhyAShardCannotLeaveItsDisk(t *testing.T) {
 		"the other disk is full":      after(hasFree(0, 4)).expect(noSpace + ": add a disk first"),
 		"it is full, and is away too": after(hasFree(0, 4), dies(4)).expect(noSpace + ": add a disk first"),
 		"it is the full replacement":  after(hasFree(0, 4), replacedBy(3, 4)).expect(noSpace + ": add a disk first"),
-		"the replacement is away": after(replacedBy(3, 4), dies(4)).
+		"the replacement is away": after(bound, replacedBy(3, 4), dies(4)).
 			expect("the disk that replaces disk 3 does not work, " +
 				"or node n4 is down or drained: bring it back, or migrate the data to other disks: " +
 				"clade disk evacuate 3"),
@@ -205,8 +207,8 @@ func TestWhatALayoutChangeSchedules(t *testing.T) {
 		"a rebuild restarts it": after(running, hasFree(0, 1, 2), rebuilding(3), evacuates(3)).
 			expect("v1 3>4 lost, v1 0>5 layout, v1 0>6 layout"),
 		"the volume was forced": after(frozen(1)).expect("v1 layout blocked"),
-		"its old shards need no rebalancing, but their space counts": after(running, rebalanceIsOn,
-			hasFree(9728, 1, 2, 3), hasFree(10<<10, 4, 5)).expect(""),
+		"the space of its old shards is not rebalanced": after(running, rebalanceIsOn, stored(1, 512, 1, 2),
+			hasFree(8<<10, 1, 2, 3), hasFree(8<<10+1200, 4, 5, 6)).expect(""),
 	}.run(t, migrating(wantsLayout(1, 1, 1)), (*world).schedule)
 }
 
@@ -400,14 +402,25 @@ func TestALayoutChangeFollowsARunningMigration(t *testing.T) {
 // A recovery leaves such shards if it does not find a disk.
 func TestAShardOnAnUnknownDiskBlocksNoOther(t *testing.T) {
 	scenarios{
-		"an evacuation":   after(evacuates(2)).expect("v1 2>4 leaves"),
-		"with racks":      after(evacuates(2), inRacksNamed("abcdef")).expect("v1 2>4 leaves"),
-		"a separation":    after(separating).expect("v1 2>4 apart"),
-		"a layout change": after(wantsLayout(1, 1, 0)).expect("v1 0>4 layout"),
+		"an evacuation":                 after(evacuates(2)).expect("v1 2>4 leaves"),
+		"with racks":                    after(evacuates(2), inRacksNamed("abcdef")).expect("v1 2>4 leaves"),
+		"with nodes as failure domains": after(domainIs(DomainNode), evacuates(2)).expect("v1 2>4 leaves"),
+		"a separation":                  after(separating).expect("v1 2>4 apart"),
+		"a layout change":               after(wantsLayout(1, 1, 0)).expect("v1 0>4 layout"),
 		"the shard itself moves to the chosen disks": after(chooses(1, 1, 2, 4)).expect("v1 3>4 chosen"),
-		"which are full": after(chooses(1, 1, 2, 4), hasFree(0, 4)).expect("v1 chosen blocked"),
+		"also across nodes": after(domainIs(DomainNode), onMachinesNamed("abcade"), chooses(1, 1, 2, 4)).
+			expect("v1 3>4 chosen"),
+		"which are full": after(chooses(1, 1, 2, 4), hasFree(0, 4)).
+			expect("v1 chosen blocked"),
 	}.run(t, migrating(), func(w *world) string {
 		w.State.Disks = slices.Delete(w.State.Disks, 2, 3)
 		return w.schedule()
 	})
+}
+
+func TestOnlyTheExcessLeavesACrowdedRack(t *testing.T) {
+	w := storageWorld(6, stored(3, 3, 1, 2, 3, 4), inRacksNamed("aaabcd"), perRack(2))(t)
+	if got := w.schedule(); got != "v1 3>5 apart" {
+		t.Errorf("got %q, want one shard to leave rack a", got)
+	}
 }
