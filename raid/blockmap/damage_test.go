@@ -278,6 +278,7 @@ func TestATallyStaysValidOnlyBetweenTwoSnapshots(t *testing.T) {
 func TestACloneIgnoresRepliesThatItCannotUse(t *testing.T) {
 	for name, r := range map[string]Reply{
 		"too little data": {Fetch: Fetch{To: 1}, Data: filled(7)[:raid.SectorBytes]},
+		"and a position":  {Fetch: Fetch{To: 1}, Data: filled(7)[:raid.SectorBytes], Next: 4},
 		"other blocks":    {Fetch: Fetch{From: 1, To: 2}, Data: filled(7)},
 		"their loss":      {Fetch: Fetch{From: 1, To: 2}, Lost: true},
 		"unasked ranges":  {Fetch: Fetch{Ranges: true}, Next: 4},

@@ -226,3 +226,92 @@ func TestTheMemberOfASetKeepsItsID(t *testing.T) {
 	_, holding := s.m.Snapshots.Sets.HoldEndNs()
 	expect(t, "holding", holding, false)
 }
+
+// overwriteTwoLeaves takes the snapshots a and b. The first blocks of two leaves hold 1 in a, 2 in
+// b and 3 in the live volume.
+func (s *straight) overwriteTwoLeaves() (b uint32) {
+	for i, name := range []string{"a", "b", ""} {
+		s.mustWrite(0, filled(byte(i+1)))
+		s.mustWrite(leafBlocks, filled(byte(i+1)))
+		if name != "" {
+			b = s.create(name)
+		}
+	}
+	return b
+}
+
+// deleteOneLeaf begins to delete a snapshot, and stops after its first leaf.
+func (s *straight) deleteOneLeaf(gen uint32) {
+	s.must(func(token uint64) { s.m.Snapshots.Delete(token, gen) })
+	s.m.shape.stepMaps = levelsMax
+	s.m.Snapshots.Step(true)
+	s.settle()
+}
+
+func TestASecondDeletionWaitsForTheFirst(t *testing.T) {
+	s := newStraight(t, thin)
+	s.deleteOneLeaf(s.overwriteTwoLeaves())
+	s.freeSnapshots(1)
+	expect(t, "blocks in use", s.m.Space().Pool-s.m.Space().Free, levelsMax+1+2)
+	s.expectBlock(0, 0, 3)
+}
+
+func TestAHalfDeletedSnapshotDoesNotReleaseTheBlocksOfALaterOne(t *testing.T) {
+	s := newStraight(t, thin)
+	b := s.overwriteTwoLeaves()
+	c := s.create("c")
+	s.deleteOneLeaf(b)
+	s.mustWrite(0, filled(4))
+	s.expectBlock(c, 0, 3)
+}
+
+// An empty leaf names the home blocks, which may have been freed and reused long ago.
+func TestADeletionDoesNotTakeALostLeafForAnEmptyOne(t *testing.T) {
+	s := newStraight(t, hundred)
+	first := s.create("first")
+	s.mustWrite(0, filled(1))
+	second := s.create("second")
+	s.freeSnapshots(first)
+	leaf := s.pathTo(0)[levelsMax-1]
+	s.mustWrite(0, filled(2))
+	s.owner.lost = map[uint64]bool{leaf: true}
+	s.restart()
+	expect(t, "freed blocks, all above the leaf", s.freeSnapshots(second), levelsMax-1)
+}
+
+func TestAnOverwriteInAVacatedPartLeavesTheBlockToItsSnapshot(t *testing.T) {
+	s := newShared(t, 1, false)
+	s.mustWrite(0, filled(2))
+	s.vacate()
+	s.expectBlock(1, 0, 1)
+}
+
+func TestATallyOfSeveralSnapshotsGrowsIfAnyOfThemDoes(t *testing.T) {
+	s := newBranched(t)
+	tally := NewTally(5, 1)
+	for range 3 { // a step after the last one has no effect
+		s.must(func(token uint64) { s.m.Snapshots.Count(token, tally) })
+	}
+	expect(t, "done and growing", [2]bool{tally.Done(), tally.Live}, [2]bool{true, true})
+	_, valid := newVolumeWithA(t, rollBackA).m.Snapshots.Neighbours(1)
+	expect(t, "the tally of a rollback's target stays valid", valid, false)
+}
+
+// A volume that was forced online may have lost a block of its table.
+func TestATallyToleratesAMissingParent(t *testing.T) {
+	s := newVolumeWithA(t, takeNew)
+	want := s.tally(2)
+	clear(s.owner.disk[thin.Home+1][:snapshotBytes])
+	s.restart()
+	expect(t, "blocks", s.tally(2), want)
+}
+
+func TestDeletingTheLastSnapshotUnblocksTheHomeBlocks(t *testing.T) {
+	s := newStraight(t, Config{Home: 64, Parts: []uint64{64 + 1 + tableBlocks + 1 + 2}, K: 1, UnitBlocks: 1})
+	a := s.create("a")
+	s.write(0, filled(1))
+	expect(t, "unblocks", s.m.Snapshots.Unblocks([]uint32{a}), true)
+	s.restart()
+	s.write(0, filled(1))
+	expect(t, "before the table is read", s.m.Snapshots.Unblocks(nil), false)
+}

@@ -206,3 +206,103 @@ func TestDiscardingCopiesSkipsAnUnreadableLeafOnlyIfNoDiskIsAway(t *testing.T) {
 		clone.expectBlock(0, 0, 1)
 	}
 }
+
+// The read receives the parent's block while it waits behind the writes.
+func TestAReadBehindATrimDoesNotReturnTheParentsData(t *testing.T) {
+	c := newCloned(t, 4, map[uint64]byte{0: 1})
+	c.parent = nil
+	c.start(0, filled(2)[:raid.SectorBytes])
+	c.start(0, filled(0))
+	read := c.start(0, nil)
+	c.m.Clone.Fetched(c.reply(Fetch{To: 1}))
+	c.settle()
+	expect(t, "zeros", slices.Equal(c.done[read].Data[0], filled(0)), true)
+}
+
+func TestALostBlockFailsAReadThatAlsoWaitsForOthers(t *testing.T) {
+	c := newCloned(t, 4, nil)
+	c.mustWrite(1, filled(1))
+	c.m.Read(&raid.IO{Token: 97, Bytes: 3 * raid.BlockBytes}, 0)
+	c.fetched()
+	c.m.Clone.Fetched(Reply{Fetch: Fetch{To: 1}, Lost: true})
+	c.settle()
+	expect(t, "the read", c.done[97].Kind, raid.DoneUnreadable)
+}
+
+func TestAQueryForRangesIsNotJoinedToAFetchOfData(t *testing.T) {
+	c := newCloned(t, 4, nil)
+	c.run((*Keeper).List)
+	c.beginsRead(0, 0)
+	c.find(97, Range{1, 4})
+	expect(t, "fetches", slices.Equal(c.fetched(), []Fetch{{To: 1}, {From: 1, Ranges: true}}), true)
+	c.m.Drop()
+	c.settle()
+	expect(t, "idle while they are unanswered", c.m.Idle(), false)
+}
+
+func TestAFlattenStepNeedsOnlyTheReplyForItsOwnBlocks(t *testing.T) {
+	for name, meanwhile := range map[string]func(*cloned){
+		"a host reads the same": func(c *cloned) { c.start(0, nil) },
+		"a later block is lost": func(c *cloned) { c.m.Clone.Fetched(Reply{Fetch: Fetch{From: 5, To: 6}, Lost: true}) },
+	} {
+		c := newCloned(t, 8, map[uint64]byte{0: 1, 5: 2})
+		c.must(func(token uint64) { c.m.Clone.Inherited(token, 0) })
+		c.m.Clone.Flatten(99)
+		c.fetched()
+		meanwhile(c)
+		c.settle()
+		c.m.Clone.Fetched(c.reply(Fetch{To: 1}))
+		c.settle()
+		expect(t, name, c.results[99].Next, 5)
+	}
+}
+
+func TestAFlattenSkipsTheClonesOwnBlocksInBoundedSteps(t *testing.T) {
+	const blocks = 2 * flattenFetches * FetchBlocksMax
+	data := map[uint64]byte{}
+	for l := range uint64(blocks) {
+		data[l] = 1
+	}
+	c := newCloned(t, blocks, data)
+	c.stream(0, blocks, 0)
+	free := c.m.Space().Free
+	c.restart()
+	expect(t, "steps", c.flatten(), 2)
+	expect(t, "free blocks", c.m.Space().Free, free)
+	expect(t, "fetches, of which one is for ranges", c.fetches, 1)
+}
+
+func TestAFlattenedCloneAnswersQueriesWithoutItsParent(t *testing.T) {
+	c := newCloned(t, 8, map[uint64]byte{2: 1})
+	c.flatten()
+	c.restart()
+	c.parent, c.fetches = nil, 0
+	c.must(func(token uint64) { c.m.Clone.Inherited(token, 0) })
+	c.expectBlock(0, 2, 1)
+	var found Range
+	c.m.Find(97, Range{0, 8}, func(r Range) []byte { found = r; return []byte{0} })
+	c.settle()
+	expect(t, "data", found, Range{2, 3})
+	expect(t, "fetches", c.fetches, 0)
+}
+
+// A snapshot never changes, so no later owner can have overwritten its blocks.
+func TestAStrictCloneReadsASnapshotsInheritedBlocksWithoutItsDisks(t *testing.T) {
+	c := newCloned(t, 4, map[uint64]byte{0: 1})
+	c.m.cfg.Origin.Strict = true
+	a := c.create("a")
+	before := c.owner.order
+	c.expectBlock(a, 0, 1)
+	expect(t, "requests to the owner", c.owner.order, before)
+}
+
+func TestAWriteToACloneWaitsForAnEarlierReadOfItsBlock(t *testing.T) {
+	c := newCloned(t, 4, map[uint64]byte{0: 1})
+	c.parent = nil
+	read, write := c.start(0, nil), c.start(0, filled(2))
+	expect(t, "the write has passed", c.done[write].Kind != 0, false)
+	c.m.Clone.Fetched(c.reply(Fetch{To: 1}))
+	c.settle()
+	expect(t, "the read", c.done[read].Data[0][0], 1)
+	c.expectBlock(0, 0, 2)
+}

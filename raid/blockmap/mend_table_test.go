@@ -147,3 +147,59 @@ func TestAMendFindsALostDeletionInASharedLeaf(t *testing.T) {
 		t.Fatalf("the snapshots are %+v", list)
 	}
 }
+
+// A volume that has ever lost blocks is also mended after a rollback, in order to count them.
+func TestOnlyASalvageEndsADeletionInProgress(t *testing.T) {
+	for name, c := range map[string]struct {
+		event func(s *straight, unmarked map[uint64][]byte)
+		ends  bool
+	}{
+		"a rollback":      {func(s *straight, _ map[uint64][]byte) { s.run(rollBackA) }, false},
+		"another salvage": {func(s *straight, _ map[uint64][]byte) { s.m.SetSalvages(2) }, true},
+		"which loses the mark in the table": {func(s *straight, unmarked map[uint64][]byte) {
+			s.salvage(unmarked)
+			s.m.SetSalvages(2)
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newStraight(t, thin)
+			s.mustWrite(0, filled(1))
+			s.loseLeaf(0)
+			b := s.overwriteTwoLeaves()
+			unmarked := s.versions(thin.Home + 1)
+			s.deleteOneLeaf(b)
+			before := s.m.Space()
+			c.event(s, unmarked)
+			list := s.run((*Keeper).List).Snapshots
+			expect(t, "listed", slices.ContainsFunc(list, func(x Snapshot) bool { return x.Gen == b }), false)
+			expect(t, "the deletion has ended", !s.m.Snapshots.Deleting(), c.ends)
+			expect(t, "a leak is recorded", s.m.Space().Lost > before.Lost, c.ends)
+			expect(t, "free blocks", s.m.Space().Free, before.Free)
+		})
+	}
+}
+
+// The head is from the start of the deletion of the live volume's parent, and the table from later.
+func TestAMendFindsTheVolumesParentAfterADeletion(t *testing.T) {
+	for name, c := range map[string]struct {
+		branched bool
+		later    []uint32
+		want     uint32
+	}{
+		"beside another branch":     {true, nil, 1},
+		"its parent is deleted too": {false, []uint32{1}, 0},
+	} {
+		s := newVolumeWithA(t)
+		if c.branched {
+			s.create("b")
+			s.run(rollBackA)
+		}
+		parent := s.create("parent")
+		s.run(func(k *Keeper, token uint64) { k.Delete(token, parent) })
+		older := s.versions(thin.Home)
+		s.freeSnapshots(c.later...)
+		s.salvage(older)
+		s.run((*Keeper).List)
+		expect(t, name, s.m.head.parent, c.want)
+	}
+}

@@ -422,6 +422,11 @@ func TestOfTwoAddressesWithOneBlockOnlyTheVolumesOwnIsLost(t *testing.T) {
 }
 
 func TestAMendWaitsForItsBitmapAndWorksInBoundedCommits(t *testing.T) {
+	t.Run("read on demand", func(t *testing.T) { mendAllBitmaps(t, false) })
+	t.Run("cached", func(t *testing.T) { mendAllBitmaps(t, true) })
+}
+
+func mendAllBitmaps(t *testing.T, cached bool) {
 	limits := fullShape
 	limits.pageBits = 8
 	c := Config{Parts: []uint64{1024}, K: 1, UnitBlocks: 1}
@@ -441,6 +446,9 @@ func TestAMendWaitsForItsBitmapAndWorksInBoundedCommits(t *testing.T) {
 	s.m.Snapshots.List(99)
 	if fx := s.m.Take(0, false); len(fx.Requests) > 0 {
 		t.Errorf("a suspended volume is mended: %+v", fx.Requests)
+	}
+	for i := 0; cached && i < len(bitmaps); i++ {
+		s.m.loader.block(bitmaps[i])
 	}
 	s.settle()
 	for l := range uint64(600) {

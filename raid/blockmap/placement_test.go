@@ -294,13 +294,15 @@ func TestWhichOverwritesRelocateTheirBlocks(t *testing.T) {
 			}
 		}, false},
 	} {
-		s := c.volume()
-		s.m.ops.streams = writeStreams{}
-		where := func(l uint64) uint64 { stored, _, _ := s.m.resolve(s.m.head.root, l); return stored.place }
-		before, changed := where(200), s.m.head.sweep.Changed
-		c.overwrite(s)
-		expect(t, name, where(200) != before, c.relocates)
-		expect(t, name+": the estimate of fragmentation ages", s.m.head.sweep.Changed > changed && !c.relocates, false)
+		t.Run(name, func(t *testing.T) {
+			s := c.volume()
+			s.m.ops.streams = writeStreams{}
+			where := func(l uint64) uint64 { stored, _, _ := s.m.resolve(s.m.head.root, l); return stored.place }
+			before, changed := where(200), s.m.head.sweep.Changed
+			c.overwrite(s)
+			expect(t, "relocated", where(200) != before, c.relocates)
+			expect(t, "the estimate of fragmentation ages", s.m.head.sweep.Changed > changed && !c.relocates, false)
+		})
 	}
 }
 
@@ -358,4 +360,14 @@ func TestASmallWritePrefersTheSegmentWithMostOfItsNeighbours(t *testing.T) {
 	s.m.head.next, s.m.ops.streams = cursorAt(5, 0), writeStreams{}
 	s.write(20*perBlock, bytes.Repeat(filled(2), 2*smallWriteBlocks))
 	expect(t, "the page of a longer one", s.m.space.segmentOf(s.placeOf(20)).page, 5)
+}
+
+// A relocation is a change of the map, which the owner would drop.
+func TestASuspendedStreamOverwritesInPlace(t *testing.T) {
+	s := newStraight(t, thin).scatter()
+	s.stream(0, 80, 2)
+	before := s.placeOf(80)
+	s.m.Take(0, false)
+	s.begins(80, 2)
+	expect(t, "its place", s.placeOf(80), before)
 }

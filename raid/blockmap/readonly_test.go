@@ -38,3 +38,19 @@ func init() {
 		return why
 	}
 }
+
+func TestAReadOnlyMapReadsHolesAsZeros(t *testing.T) {
+	s := newVolumeWithA(t)
+	s.m.cfg.Guard = &rule.Guard{Earlier: []*rule.Violation{{}}}
+	s.restart()
+	s.expectBlock(0, 1, 0)
+}
+
+func TestADamagedEntryMisleadsNeitherReadAheadNorPlacement(t *testing.T) {
+	s := newVolumeWithA(t)
+	s.plant(1+smallWriteBlocks, 2*gib)
+	s.restart()
+	s.mustWrite(1, filled(3))
+	pieces, _ := s.m.Locate(nil, 0, 2*raid.BlockBytes, 8*raid.BlockBytes)
+	expect(t, "pieces to read ahead", len(pieces), 0)
+}

@@ -439,3 +439,35 @@ func TestABlockOfTheMapIsReadOnceForAllWhoWait(t *testing.T) {
 		expect(t, name, [2]raid.DoneKind{s.done[first].Kind, s.done[second].Kind}, [2]raid.DoneKind{c.want, c.want})
 	}
 }
+
+func TestARollbackThatCommitsBeforeADroppedChangeCountsOnce(t *testing.T) {
+	s := newVolumeWithA(t)
+	k := &s.m.Snapshots
+	rollback := s.late(func() { rollBackA(k, 98) })
+	s.owner.fall(s.late(func() { schedule(k, 99) }).writes[0], raid.DoneDropped)
+	s.deliver() // the map discards its state
+	rollback.pass(s)
+	expect(t, "the rollback", s.results[98].Err, nil)
+	s.run((*Keeper).List)
+	s.expectBlock(0, 0, 1)
+
+	s.late(func() { k.Rollback(97, 1, Snapshot{Name: "again"}) })
+	expect(t, "reads that pass the next rollback", len(s.late(func() { s.beginsRead(0, 0) }).reads), 0)
+}
+
+func TestADroppedReadReturnsNoData(t *testing.T) {
+	s := newVolumeWithA(t)
+	s.owner.reads = s.late(func() { s.beginsRead(0, 1); s.find(97, Range{0, 1}) }).reads
+	s.owner.dropQueued()
+	s.settle()
+	for _, token := range []uint64{s.token, 97} {
+		expect(t, "outcome", s.done[token].Kind, raid.DoneDropped)
+		expect(t, "bytes", len(s.done[token].Data[0]), 0)
+	}
+}
+
+func TestAMapIsNotIdleWhileItHoldsARefusal(t *testing.T) {
+	s := newVolumeWithA(t, becomeReplica)
+	s.beginsRead(0, 0)
+	expect(t, "idle", s.m.Idle(), false)
+}

@@ -239,3 +239,37 @@ func TestATakeoverReadsOnlyAsManyBitmapsAsItNeeds(t *testing.T) {
 	_, complete := s.m.space.openBlocks()
 	expect(t, "all pages are counted", complete, false)
 }
+
+func TestASmallWriteGoesBesideItsNeighboursOnlyIfTheirSegmentIsUsable(t *testing.T) {
+	bitmap := func(s *straight) map[uint64]bool { return map[uint64]bool{s.m.space.bitmapOf(3): true} }
+	for name, c := range map[string]struct {
+		state  func(*straight)
+		beside bool
+	}{
+		"its bitmap has to be read": {func(*straight) {}, true},
+		"it is unreadable":          {func(s *straight) { s.owner.lost = bitmap(s) }, false},
+		"it is unwritable":          {func(s *straight) { s.m.space.stuck = bitmap(s) }, false},
+		"it is being evacuated":     {func(s *straight) { s.m.alloc.evacuate(map[segment]bool{{3, 0}: true}) }, false},
+	} {
+		s := newVolumeWithA(t)
+		s.m.head.next = cursorAt(3, 0)
+		s.mustWrite(leafBlocks, bytes.Repeat(filled(1), 32))
+		s.m.head.next = cursorAt(5, 0)
+		s.mustWrite(2*leafBlocks, filled(1))
+		s.restart()
+		c.state(s)
+		s.mustWrite(leafBlocks+100, filled(2))
+		expect(t, name, s.m.space.segmentOf(s.placeOf(leafBlocks+100)).page == 3, c.beside)
+	}
+}
+
+// No page has enough free blocks for the write.
+func TestAWriteCollectsItsBlocksFromSeveralPages(t *testing.T) {
+	s := fullPool(t, 10, map[int]int{2: 8, 4: 8, 6: 8})
+	s.mustWrite(0, bytes.Repeat(filled(1), 20))
+	expect(t, "free blocks", s.m.Space().Free, 0)
+	requests := s.owner.order
+	s.restart()
+	expect(t, "the next write", s.write(20*perBlock, bytes.Repeat(filled(1), 8)), raid.DoneDropped)
+	expect(t, "its reads, none of a bitmap", s.owner.order-requests, 1+levelsMax)
+}
