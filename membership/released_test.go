@@ -28,43 +28,76 @@ var errorKinds = []error{
 
 // TestApplyIsUnchangedAtReleasedLevels: during a rolling upgrade, replicas of different releases
 // apply the same log. Any difference in their results would split the cluster without an error.
+//
+// Each log is a subtest, so that a failure names its seed, and can be repeated alone.
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
-	effective := map[string]int{}
+	const advice = "Never regenerate these digests: put the change behind a capability of a new feature level."
 	levels := []struct{ level, seeds int }{
 		{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}, {14, 60}, {15, 60},
 	}
+	var counts []map[string]int // of each log
+	t.Cleanup(func() { checkCoverage(t, counts) })
 	for _, c := range levels {
-		var digests []string
+		file := fmt.Sprintf("testdata/apply-level%d.txt", c.level)
+		recorded, missing := os.ReadFile(file)
+		digests := make([]string, c.seeds)
 		for seed := range c.seeds {
-			sum := sha256.New()
-			statetest.History(uint64(seed), c.level, 500, func(step statetest.Step) {
-				r := step.Result
-				if r.Stop != nil {
-					t.Fatalf("level %d, seed %d: %v", c.level, seed, r.Stop)
-				}
-				kind := slices.IndexFunc(errorKinds, func(kind error) bool { return errors.Is(r.Err, kind) })
-				values := []any{r.Index, r.Type, r.OK(), kind, r.Node, r.Term, r.Disk, r.Volume, r.Grows}
-				if err := json.NewEncoder(sum).Encode(append(values, r.Control, r.Note)); err != nil {
-					t.Fatal(err)
-				}
-				snapshot := step.State.Snapshot()
-				sum.Write(snapshot)
-				if r.Index%100 == 0 {
-					if _, err := membership.Restore(snapshot); err != nil {
-						t.Fatalf("level %d, seed %d, index %d: %v", c.level, seed, r.Index, err)
-					}
-				}
-				if r.OK() {
-					effective[r.Type]++
-					countRareStates(effective, step)
+			effective := map[string]int{}
+			counts = append(counts, effective)
+			t.Run(fmt.Sprintf("level%d-seed%d", c.level, seed), func(t *testing.T) {
+				t.Parallel()
+				digests[seed] = replayLog(t, c.level, seed, effective)
+				if missing == nil && !bytes.Contains(recorded, []byte(digests[seed]+"\n")) {
+					t.Errorf("%s lacks %q. %s", file, digests[seed], advice)
 				}
 			})
-			digests = append(digests, fmt.Sprintf("seed %d %.12x", seed, sum.Sum(nil)))
 		}
-		t.Run(fmt.Sprint("level", c.level), func(t *testing.T) {
-			statetest.CompareDigests(t, fmt.Sprintf("testdata/apply-level%d.txt", c.level), digests,
-				"Never regenerate these digests: put the change behind a capability of a new feature level.")
+		t.Cleanup(func() { // this records the digests of a new level
+			if !slices.Contains(digests, "") {
+				statetest.CompareDigests(t, file, digests, advice)
+			}
 		})
+	}
+}
+
+// replayLog applies a random log, counts what takes effect, and returns the log's line of digests.
+func replayLog(t *testing.T, level, seed int, effective map[string]int) string {
+	sum := sha256.New()
+	statetest.History(uint64(seed), level, 500, func(step statetest.Step) {
+		r := step.Result
+		if r.Stop != nil {
+			t.Fatal(r.Stop)
+		}
+		kind := slices.IndexFunc(errorKinds, func(kind error) bool { return errors.Is(r.Err, kind) })
+		values := []any{r.Index, r.Type, r.OK(), kind, r.Node, r.Term, r.Disk, r.Volume, r.Grows}
+		if err := json.NewEncoder(sum).Encode(append(values, r.Control, r.Note)); err != nil {
+			t.Fatal(err)
+		}
+		snapshot := step.State.Snapshot()
+		sum.Write(snapshot)
+		if r.Index%100 == 0 {
+			if _, err := membership.Restore(snapshot); err != nil {
+				t.Fatalf("index %d: %v", r.Index, err)
+			}
+		}
+		if r.OK() {
+			effective[r.Type]++
+			countRareStates(effective, step)
+		}
+	})
+	return fmt.Sprintf("seed %d %.12x", seed, sum.Sum(nil))
+}
+
+// checkCoverage checks that the logs together cover every command, unless some have not run.
+func checkCoverage(t *testing.T, counts []map[string]int) {
+	effective := map[string]int{}
+	for _, ofLog := range counts {
+		if len(ofLog) == 0 {
+			return
+		}
+		for what, n := range ofLog {
+			effective[what] += n
+		}
 	}
 	fields, err := os.ReadFile("testdata/fields-level15.txt")
 	if err != nil {
