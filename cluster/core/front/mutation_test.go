@@ -25,6 +25,8 @@ func TestMutations(t *testing.T) {
 		"N5_LIMITER":      "TestAWithdrawnWriteNeverRuns",
 		"YIELD_TAKEOVERS": "TestIdleVolumesYieldToTakeovers",
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
+		"PASS_CLOSED":     "TestAfterPassingAWriteTheOldOwnerExecutesNoOther",
+		"PASS_CANCELLED":  "TestAfterPassingAWriteTheOldOwnerExecutesNoOther",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})
 }

@@ -25,11 +25,13 @@ type handoff struct {
 const finishMaxNs = 50 * ms
 
 // FollowHandoff begins a planned handoff that Raft has decided, or ends one that was cancelled.
+// It is too late for that once a frame has been forwarded: the target keeps the frame, and could
+// execute it after a second handoff, on top of what was acknowledged here meanwhile (A.4.9).
 func (fr *Front) FollowHandoff(v *Volume) {
 	if next := v.Conf.Handoff; next != 0 && next != fr.cfg.Node {
 		v.limiter.release(fr, v, true) // their hosts would have to repeat them, and have learned to wait long
 		v.releaseWhenDrained(fr.now, fr.Known.PassesFrames)
-	} else if v.Conf.Data.Epoch == v.Epoch && v.Conf.Data.Released < v.Epoch {
+	} else if v.Conf.Data.Epoch == v.Epoch && v.Conf.Data.Released < v.Epoch && v.handoff.passed == 0 {
 		v.handoff.beganNs = 0
 	}
 }

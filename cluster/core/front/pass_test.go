@@ -202,7 +202,8 @@ func TestWhenAPassedWriteIsExecuted(t *testing.T) {
 // retransmission, after which the host would write newer data to the same sectors.
 func TestAfterPassingAWriteTheOldOwnerExecutesNoOther(t *testing.T) {
 	for name, stopPassing := range map[string]func(n *node){
-		"the connection breaks": func(n *node) { n.fr.Known.Peers = nil },
+		"the connection breaks":    func(n *node) { n.fr.Known.Peers = nil },
+		"the handoff is cancelled": func(n *node) { n.handOff(0) }, // another one may follow
 		"too many frames come": func(n *node) {
 			for range earlyMax - 1 {
 				n.send(n.read(64).from(otherAoEHost))
@@ -215,8 +216,11 @@ func TestAfterPassingAWriteTheOldOwnerExecutesNoOther(t *testing.T) {
 		stopPassing(n)
 		again := n.send(n.write(0, 8, 1))
 		n.diskStuck = false
-		n.run(10 * ms)
+		n.run(finishMaxNs + 10*ms)
 		n.expect(name, again, silence)
+		if d := n.v.Conf.Data; d.Released == 0 {
+			t.Errorf("%s: node %d has not released the volume, although it admits nothing", name, d.Owner)
+		}
 	}
 }
 
