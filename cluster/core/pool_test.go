@@ -1,0 +1,148 @@
+package core
+
+import (
+	"slices"
+	"testing"
+
+	"clade/cluster/core/front"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/raid"
+)
+
+// How many blocks leave a pool of 2 MiB half full, in urgent need of a part, and nearly full.
+const halfFull, urgent, nearlyFull = 280, 400, 460
+
+// smallPool returns the owner of a thin volume whose pool has 2 MiB, on disks that are full.
+func smallPool(t *testing.T) *rig {
+	r := following(t)
+	r.setWall()
+	r.freeSpace(1)
+	r.serveAt(r.create(thinly), 1)
+	return r
+}
+
+func (r *rig) freeSpace(mib uint64) {
+	s := r.n.State()
+	for i := range s.Disks {
+		s.Disks[i].CapacityMiB = s.UsedMiB(s.Disks[i].ID) + mib
+	}
+}
+
+// fill writes the first blocks of volume 1.
+func (r *rig) fill(blocks uint64) {
+	var frames []front.SANFrame
+	for block := range blocks {
+		frames = append(frames, front.SANFrame{RxNs: r.now, Data: r.hostWrite(block)})
+	}
+	for burst := range slices.Chunk(frames, 10) {
+		r.n.Frames(r.now, burst)
+		r.pass(ms)
+	}
+	r.pass(100 * ms)
+}
+
+func TestWhenAPoolGrows(t *testing.T) {
+	for name, c := range map[string]struct {
+		blocks uint64
+		others poolGrowth
+		plans  int
+	}{
+		"it is empty":                        {0, poolGrowth{}, 0},
+		"it is half full":                    {halfFull, poolGrowth{}, 1},
+		"copies have to leave the space":     {halfFull, poolGrowth{reservedMiB: 1000}, 1},
+		"another volume is short":            {halfFull, poolGrowth{othersShort: true}, 0},
+		"it is nearly full, like that other": {nearlyFull, poolGrowth{othersShort: true}, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := smallPool(t)
+			r.fill(c.blocks)
+			v := r.n.vols.of(1)
+			r.expect("it is short on full disks", v.Map.Short(), c.blocks == nearlyFull)
+			r.freeSpace(100)
+			r.stalled, v.pool = true, c.others
+			r.forget()
+			v.Wake()
+			r.pass(poolAgainNs / 2)
+			r.expect("plans", len(proposals[*membership.GrowPool](r)), c.plans)
+		})
+	}
+}
+
+func TestAnOperatorsGrowthThatHangsGivesWayOnlyToAnUrgentPart(t *testing.T) {
+	for name, c := range map[string]struct {
+		blocks, freeMiB uint64
+		cancellations   int
+	}{
+		"the pool has enough space": {0, 100, 0},
+		"the pool can wait":         {halfFull, 100, 0},
+		"the pool cannot wait":      {urgent, 100, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := smallPool(t)
+			r.fill(c.blocks)
+			r.stalled = true
+			r.edit(1, func(v *membership.Volume) { // no node has disk 9
+				extents := []raid.Extent{{Regions: 1, Shards: []raid.Placement{{Disk: 2}, {Disk: 3}, {Disk: 9}}}}
+				v.Growth = &membership.Growth{SizeBytes: 16 << 20, Gen: 99, Extents: extents,
+					Disks: raid.DiskSet{2, 3, 9}}
+			})
+			r.n.State().Disks = append(r.n.State().Disks, membership.Disk{ID: 9, State: membership.DiskFailed})
+			r.freeSpace(c.freeMiB)
+			r.forget()
+			r.pass(partWaitNs + poolAgainNs/2)
+			r.expect("cancellations", r.logged("its growth is cancelled"), c.cancellations)
+			r.expect("plans", len(proposals[*membership.GrowPool](r)), c.cancellations)
+			r.expect("it would interrupt a resync to grow", r.n.vols.of(1).poolTurns(true), false)
+		})
+	}
+}
+
+func TestOnlyAnUrgentPartInterruptsAResync(t *testing.T) {
+	r := smallPool(t)
+	v := r.n.vols.of(1)
+	r.fill(halfFull)
+	r.expect("for a half full pool", v.poolTurns(true), false)
+	r.fill(urgent)
+	r.expect("for an urgent part", v.poolTurns(true), true)
+	r.expect("for one that is not ready", v.poolTurns(false), false)
+	r.stalled = true
+	v.Owner.Release(r.now)
+	r.expect("during a release", v.poolTurns(true), false)
+}
+
+func TestWhenAShortVolumeDeletesItsScheduledSnapshot(t *testing.T) {
+	for name, c := range map[string]struct {
+		offer   wire.ReclaimStep
+		deletes bool
+	}{
+		"another volume would have to delete its own": {wire.ReclaimSnapshot, true},
+		"another volume has unused space":             {wire.ReclaimUnused, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := smallPool(t)
+			r.freeSpace(1)
+			r.serveAt(r.create(thinly), 3)
+			other := &wire.PoolReport{Parts: 1, Bytes: 1 << 20, FreeBytes: 1 << 20, Offer: wire.Offer{Step: c.offer}}
+			r.say(3, reporting(wire.VolumeReport{Vol: 2, Pool: other}))
+			r.fill(nearlyFull / 2)
+			schedule := aboutSnapshots(1, wire.SnapshotSchedule)
+			schedule.Snapshot.Schedule = &wire.Schedule{Hourly: 2}
+			r.ask(schedule)
+			r.pass(400 * ms)
+			r.fill(nearlyFull / 2)
+			r.pass(second)
+			r.expect("it is deleted", r.logged("running out of space") > 0, c.deletes)
+		})
+	}
+}
+
+func TestARequestAboutSnapshotsIsExecutedSoonAfterATakeover(t *testing.T) {
+	r := following(t)
+	r.stalled = true
+	r.must(r.takeover(r.create(), 1))
+	call := r.ask(aboutSnapshots(1, wire.SnapshotList))
+	r.resume()
+	r.pass(100 * ms)
+	r.expectReply(call, succeeds)
+}

@@ -1,0 +1,265 @@
+package core
+
+import (
+	"bytes"
+	"maps"
+	"testing"
+
+	"clade/aoe"
+	"clade/cluster/core/front"
+	"clade/cluster/core/groups"
+	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
+	"clade/membership"
+	"clade/membership/statetest"
+	"clade/raid"
+	"clade/raid/raidtest"
+	"clade/raid/rule"
+)
+
+// hostWrite returns a host's request to write a block of volume 1.
+func (r *rig) hostWrite(block uint64) []byte {
+	r.serial++
+	s := r.n.State()
+	header := aoe.Header{Dst: aoe.ServingMAC(s.Cluster, s.Shelf, 1, 0, 0), Src: alienMAC, Shelf: s.Shelf, Slot: 1,
+		Tag: [4]byte{0x80, 0, byte(r.serial >> 8), byte(r.serial)}}
+	write := aoe.ATA{AFlags: aoe.AFlagExtended | aoe.AFlagWrite, Sectors: 8, Command: aoe.ATAWriteExt, LBA: 8 * block}
+	return append(aoe.AppendATARequest(nil, header, write), bytes.Repeat([]byte{1}, raid.BlockBytes)...)
+}
+
+func (r *rig) write() {
+	r.receive(0, r.hostWrite(0))
+	r.pass(50 * ms)
+}
+
+// The previous owner may have executed such a write, and the host may have overwritten it since.
+func TestANewOwnerExecutesNoWriteFromItsPredecessorsTime(t *testing.T) {
+	for name, c := range map[string]struct {
+		before, after func(*rig) // the frame's arrival
+		executed      bool
+	}{
+		"it arrived after the release":  {func(r *rig) { r.release(1) }, func(*rig) {}, true},
+		"it arrived before the release": {func(*rig) {}, func(r *rig) { r.release(1) }, false},
+		"another owner came between": {func(r *rig) { r.release(1) },
+			func(r *rig) { r.serveAt(1, 2); r.release(1) }, false},
+		"a snapshot has skipped that owner": {func(r *rig) { r.release(1) }, func(r *rig) {
+			r.restore(r.takeover(1, 2), &membership.NodeDead{Node: 2, Term: 1})
+		}, false},
+		"a snapshot has skipped that owner and its end": {func(r *rig) { r.release(1) }, func(r *rig) {
+			r.restore(r.takeover(1, 2), &membership.NodeDead{Node: 2, Term: 1},
+				&membership.Takeover{Vol: 1, Epoch: 2, Next: 3, Node: 1, Term: 2})
+		}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := servedBy(t, 3)
+			c.before(r)
+			r.pass(ms)
+			frame := front.SANFrame{RxNs: r.now, Data: r.hostWrite(0)}
+			r.pass(ms)
+			c.after(r)
+			if r.pass(ms); !r.hasOwner(1) {
+				r.must(r.takeover(1, 1))
+			}
+			r.n.Frames(r.now, []front.SANFrame{frame})
+			r.pass(100 * ms)
+			r.expect("it is executed", r.n.Stats().WriteBytes > 0, c.executed)
+		})
+	}
+}
+
+// A downgraded node could not read these lists, and a recovery depends on them.
+func TestInSyncListsHoldWhatTheFeatureLevelAllows(t *testing.T) {
+	type contents struct{ kept, dated, placed, watermarks bool }
+	for level, want := range map[membership.Capability]contents{
+		membership.CapRecovery - 1: {},
+		membership.CapRecovery:     {kept: true},
+		membership.CapDatedLists:   {kept: true, dated: true},
+		membership.CapPlacedLists:  {kept: true, dated: true, placed: true},
+		membership.CapWatermarks:   {true, true, true, true},
+	} {
+		r := newRig(t, statetest.New(t, int(level), 3, 1))
+		r.serveAt(r.create(), 1)
+		r.write()
+		r.pass(600 * ms)
+		var got contents
+		fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
+		r.close(1)
+		r.pass(200 * ms)
+		if list := r.serve(fence).Report.InSyncList; list != nil {
+			got = contents{kept: true, dated: list.Steps() > 0, placed: list.Places.Extents > 0}
+		}
+		got.watermarks = r.volume(1).Data.Member(1).Watermark != raid.Watermark{}
+		r.expect("the contents", got, want)
+	}
+}
+
+func TestAFloorIsProposedOnlyWhenNoWriteCacheCanLoseIt(t *testing.T) {
+	r := servedBy(t, 1)
+	r.write()
+	r.pass(second)
+	r.n.floors.nextNs = r.now // saves waiting for the period
+	r.pass(floorAgeNs - 100*ms)
+	r.expect("the floor before the delay", r.n.State().Floor(1).Seq, 0)
+	r.pass(200 * ms)
+	r.expect("the floor afterwards", r.n.State().Floor(1).Seq, 1)
+}
+
+func TestOnlyAVolumeThatIsSwitchedOffRecordsAFinalFloor(t *testing.T) {
+	for name, c := range map[string]struct {
+		level   membership.Capability
+		handoff membership.Handoff
+		records bool
+	}{
+		"it is switched off": {membership.CapCommitFloors, membership.Handoff{Rest: true}, true},
+		"it is handed off":   {membership.CapCommitFloors, membership.Handoff{Target: 2}, false},
+		"before the upgrade": {membership.CapCommitFloors - 1, membership.Handoff{Rest: true}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := newRig(t, statetest.New(t, int(c.level), 3, 1))
+			r.serveAt(r.create(), 1)
+			r.write()
+			r.pass(600 * ms)
+			c.handoff.Vol, c.handoff.Epoch = 1, 1
+			r.must(&c.handoff)
+			r.pass(200 * ms)
+			r.expect("owners", len(r.n.Owners(r.now)), 0)
+			r.expect("a floor is recorded", r.n.State().Floor(1).Steps > 0, c.records)
+		})
+	}
+}
+
+func TestUnreadableBlocksAreLoggedSparingly(t *testing.T) {
+	r := following(t)
+	r.serveAt(r.create(thinly), 1)
+	report := func(e raid.OwnerEvent) {
+		r.n.ownerEvent(r.n.vols.of(1), e)
+		r.settle()
+	}
+	for range lossReportsMax + 3 {
+		report(raid.OwnerEvent{Kind: raid.EventUnreadable})
+	}
+	r.expect("events", r.logged("unreadable: ; this offset is in the volume's allocated space"), lossReportsMax)
+	r.n.vols.of(1).lossy.beganNs -= lossReportsNs
+	report(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: 1, Blocks: 1})
+	r.expect("summaries", r.logged("3 similar reports were suppressed"), 1)
+	report(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: 1})
+	report(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: 1, Blocks: 2})
+	r.pass(ms)
+	repairs := r.n.State().Disk(1).Repairs
+	r.expect("repairs and their blocks", []uint64{repairs.Places, repairs.Blocks}, "[1 2]")
+}
+
+func TestAStoppedVolumeIsReportedUntilAnotherOwnerTriesAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		active bool
+		then   func(*rig)
+		halted bool
+		epoch  raid.Epoch
+	}{
+		"it awaits its reload": {true, func(r *rig) { r.pass(reloadAfterNs) }, true, 1},
+		"an operator hands it off": {true,
+			func(r *rig) { r.must(&membership.Handoff{Vol: 1, Epoch: 1, Target: 2}) }, false, 2},
+		"another node has taken it over": {true, func(r *rig) { r.pass(reloadAfterNs); r.serveAt(1, 2) }, false, 2},
+		"it has stopped in its takeover": {false, func(r *rig) { r.pass(reloadAfterNs) }, true, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := following(t)
+			if !c.active {
+				r.deaf = raid.DiskSet{1, 2, 3}
+			}
+			r.must(r.takeover(r.create(), 1))
+			r.pass(50 * ms)
+			v := r.n.vols.of(1)
+			v.Wake()
+			rule.WithoutAssertions(func() { v.Owner.Guard().Require(false, "planted") })
+			r.settle()
+			c.then(r)
+			r.pass(100 * ms)
+			said := r.lastHeartbeat(2).Volume(1)
+			r.expect("it is reported as stopped", said != nil && said.Halted, c.halted)
+			r.expect("the epoch", r.volume(1).Data.Epoch, c.epoch)
+			r.expect("this node keeps it", v.Owner != nil, !c.active)
+		})
+	}
+}
+
+func TestOnlyAServingOwnerPreparesForAGroupsSnapshot(t *testing.T) {
+	prepare := groups.Order{Step: groups.Prepare, Vol: 1, Epoch: 1}
+	for name, c := range map[string]struct {
+		event          func(*rig, *groups.Order)
+		plans, reports int
+	}{
+		"a thick volume gets its pool":   {func(*rig, *groups.Order) {}, 1, 0},
+		"the order is for another epoch": {func(_ *rig, o *groups.Order) { o.Epoch++ }, 0, 0},
+		"it is a later step":             {func(_ *rig, o *groups.Order) { o.Step = groups.Cut }, 0, 0},
+		"the lease is not valid":         {func(r *rig, _ *groups.Order) { r.loseLease() }, 0, 0},
+		"the volume was released":        {func(r *rig, _ *groups.Order) { r.release(1) }, 0, 0},
+		"the disks are full":             {func(r *rig, _ *groups.Order) { r.n.State().Disk(2).CapacityMiB = 4 }, 0, 1},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, order := servedBy(t, 1), prepare
+			c.event(r, &order)
+			r.from(2, wire.PeerMessage{GroupOrder: &order})
+			r.expect("plans", len(proposals[*membership.GrowPool](r)), c.plans)
+			r.expect("reports", len(r.receivers(func(m *wire.PeerMessage) bool { return m.GroupReport != nil })),
+				c.reports)
+		})
+	}
+}
+
+func TestTheLeaderKnowsWhichVolumesAreReplicas(t *testing.T) {
+	r := following(t)
+	r.serveAt(r.create(thinly), 3)
+	r.serveAt(r.create(thinly), 1)
+	isReplica := func(vol raid.VolumeID) bool { return r.n.vols.isReplica(r.now, &r.n.book, r.volume(vol)) }
+	for role, want := range map[replication.Role]bool{replication.Primary: false, replication.Replica: true} {
+		pool := &wire.PoolReport{Replication: &replication.Report{Role: role}}
+		r.say(3, reporting(wire.VolumeReport{Vol: 1, Pool: pool}))
+		r.n.vols.of(2).Space = pool // no heartbeat has said so yet
+		r.expect("another node's volume", isReplica(1), want)
+		r.expect("its own volume", isReplica(2), want)
+	}
+}
+
+func TestAnIdleNodeProposesNothing(t *testing.T) {
+	r := following(t)
+	r.serveAt(r.create(thinly), 1)
+	r.elect()
+	r.pass(300 * ms)
+	r.forget()
+	r.must(&membership.SetProtected{Vol: 1, On: true})
+	r.pass(1500 * ms)
+	r.expect("proposals", r.proposed, "[]")
+	r.expect("histories", r.receivers(isHistory), nodes{})
+	r.expect("heartbeats", len(r.receivers(isHeartbeat)), 2*30)
+}
+
+func TestAChangeThatDoesNotWakeItsVolumeIsDetected(t *testing.T) {
+	r := servedBy(t, 3)
+	r.pass(2 * second)
+	r.n.vols.of(1).fence = 7
+	if r.n.MissedWork() == nil {
+		t.Error("the volume sleeps with an outdated report")
+	}
+}
+
+// The next takeover may not reach disk 3, and would then serve the old data.
+func TestATakeoverRecordsThatDisksHaveLostWrites(t *testing.T) {
+	r := servedBy(t, 1)
+	r.write()
+	r.pass(600 * ms)
+	images := map[volumeAt]*raidtest.Disk{}
+	for _, at := range []volumeAt{{1, 1}, {2, 1}} {
+		images[at] = r.disks[at].Copy()
+	}
+	r.fill(64)
+	r.pass(second)
+	r.endTerms(1)
+	r.pass(50 * ms)
+	maps.Copy(r.disks, images)
+	r.must(r.takeover(1, 1))
+	r.pass(300 * ms)
+	r.expect("the volume is active", r.volume(1).Data.Active, false)
+	r.expect("the floor is above the images", r.n.State().Floor(1).Seq > 1, true)
+	r.expect("proposals", len(proposals[*membership.RaiseFloors](r)), 1)
+}
