@@ -237,3 +237,82 @@ func TestWhichWrittenRowsAStreamLeavesBehind(t *testing.T) {
 		expect(t, c.name, fmt.Sprint(demoted), c.want)
 	}
 }
+
+func TestWhereRunsEnd(t *testing.T) {
+	var c bypassCase
+	gapped := slices.Concat(blocksOf(0, 0, 8), blocksOf(0, 10, 8))
+	for name, x := range map[string]struct {
+		hints readHints
+		reads [][]raid.Span
+		want  string
+	}{
+		"at half a region":     {streamHints, [][]raid.Span{blocksOf(0, 120, 16)}, "1:120+8 1:128+8"},
+		"not scattered blocks": {scatteredHints, [][]raid.Span{blocksOf(0, 120, 16)}, "1:120+16"},
+		"a block in a gap": {scatteredHints, [][]raid.Span{gapped, append(blocksOf(0, 8, 1), blocksOf(1, 0, 16)...)},
+			"1:0+18 2:0+16 1:8+1"},
+	} {
+		c.reset()
+		expect(t, name, c.send(x.hints, x.reads...), x.want)
+	}
+}
+
+func TestRunsStopCrossingGapsWhenTheirMemoryIsUsedUp(t *testing.T) {
+	var c bypassCase
+	c.reset()
+	c.cache.inRuns = 240
+	var spans []raid.Span
+	for i := range uint32(16) {
+		spans = append(spans, blocksOf(0, 8*i, 1)...)
+	}
+	expect(t, "the first Reads", c.send(scatteredHints, spans)[:13], "1:0+17 1:24+1")
+}
+
+// Rows that are in the cache for other reasons must survive the stream.
+func TestWhichRowsAStreamMayDemoteAfterReadingAhead(t *testing.T) {
+	for name, c := range map[string]struct {
+		cached *row
+		long   bool
+		want   raid.Roles
+	}{
+		"a new row":             {nil, true, 0b11},
+		"of a short sequence":   {nil, false, 0},
+		"a cached row":          {&row{}, true, 0},
+		"that was just demoted": {&row{demoted: true}, true, 0b11},
+	} {
+		p := newParts(raid.Layout{K: 2, M: 1, UnitBytes: raid.BlockBytes})
+		if c.cached != nil {
+			p.reads.cache.get(raid.RowKey{}).demoted = c.cached.demoted
+		}
+		p.reads.ahead.spans = slices.Concat(blocksOf(0, 0, 1), blocksOf(1, 0, 1))
+		p.reads.fetchAhead(&sequence{}, c.long)
+		expect(t, name, p.reads.cache.get(raid.RowKey{}).ahead, c.want)
+	}
+}
+
+func TestHowFarAFastStreamIsReadAhead(t *testing.T) {
+	const mib = 1 << 20
+	for name, c := range map[string]struct {
+		locator raid.Locator
+		fast    bool
+		size    uint64
+		wantMiB uint64
+	}{
+		"a fast stream":          {nil, true, 256 * mib, 4},
+		"a slow stream":          {nil, false, 256 * mib, 2},
+		"the end of the volume":  {nil, true, 129 * mib, 1},
+		"beyond its pool's size": {identityMap{}, true, 129 * mib, 4},
+	} {
+		v, _, _ := threeDisks(128)
+		o := New(Config{}, v, second)
+		for _, x := range o.disks {
+			x.inW, x.link = true, diskLink{up: true, started: true}
+		}
+		s := &sequence{next: 128 * mib, ahead: 128 * mib, length: 128 * mib, locator: c.locator}
+		if c.fast {
+			s.fastUntilNs = 2 * second
+		}
+		o.reads.ahead.due = []*sequence{s}
+		expect(t, name, uint64(o.reads.readAhead(c.size, mib)), c.wantMiB*mib)
+		expect(t, name+", cached rows", len(o.cache.rows), 0)
+	}
+}

@@ -143,3 +143,28 @@ func TestAGroupCommitDelayIsKeptWhileItGainsWrites(t *testing.T) {
 		c.shouldWait(nowNs+groupDelayMaxNs, 2)
 	}
 }
+
+func TestADiskThatHeldUpWritesBacksOffForLonger(t *testing.T) {
+	var c verdictCase
+	repeatedly := func(fail func()) func() {
+		return func() {
+			for range 12 {
+				fail()
+			}
+		}
+	}
+	dropped := func(why dropReason) func() { return func() { c.x.away.drop = why; c.leave(c.x, "") } }
+	brokenResync := func(owedNs int64) func() {
+		return func() {
+			c.joins, c.x.inW = joins{newJoin(c.x, 5)}, false
+			c.x.chain.sent = []sentRecord{{sentNs: c.now - owedNs}}
+			c.copiesLost(c.x)
+		}
+	}
+	checkVerdicts(t, &c, func() {}, func() int64 { return (c.x.away.unwantedNs - c.now) / second }, verdictRows[int64]{
+		"it was disconnected":        {repeatedly(dropped(dropDisconnected)), 5},
+		"it was slow":                {repeatedly(dropped(dropSlow)), 300},
+		"its resync broke off":       {repeatedly(brokenResync(ms)), 5},
+		"while a record was overdue": {repeatedly(brokenResync(second)), 300},
+	})
+}

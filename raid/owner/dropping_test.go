@@ -71,6 +71,7 @@ func TestOfTwoSilentDisksTheSlowerIsDroppedFirst(t *testing.T) {
 				w.begin(block, 2)
 				tr.run()
 			}
+			tr.now += 2 * ms // so that both time out in the same turn
 			tr.pass(3100 * ms)
 			expect(t, "the first to be dropped", w.proposals(CmdStale)[0].Disk, slower)
 		})
@@ -299,6 +300,77 @@ func TestOnlyADispensableSourceOfAResyncIsProbed(t *testing.T) {
 			w.held = to[*ReqRegions](diskA)
 			tr.restore(diskC)
 			expect(t, "empty Fills", sentWithin[*ReqFill](w, 11*second), want)
+		})
+	}
+}
+
+// If the other disk were lost too, either of them should be able to end the suspension.
+func TestADiskStaysInSyncWhileAnotherHasYetToStart(t *testing.T) {
+	tr, w := writtenTrace(t)
+	w.held = is[*ReqStart]
+	w.reconnect(diskB)
+	tr.lose(diskC)
+	tr.pass(100 * ms)
+	expect(t, "in sync", tr.v.Member(diskC).InSync, true)
+	w.held = nil
+	tr.run()
+	expect(t, "in sync when B has started", tr.v.Member(diskC).InSync, false)
+}
+
+func TestAResyncedDiskIsDroppedBeforeRaftListsIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		fault func(*tracedOwner)
+		want  CommandKind
+	}{
+		"it reports damage": {func(w *tracedOwner) { w.tr.disk(diskC).Damage(); w.reconnect(diskC) }, CmdDamaged},
+		"in a suspension":   {func(w *tracedOwner) { w.tr.lose(diskA); w.tr.lose(diskC) }, CmdStale},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr, w := staleC(t)
+			w.shelve = only(CmdInSync)
+			tr.restore(diskC)
+			tr.pass(300 * ms)
+			w.offered = nil
+			c.fault(w)
+			tr.pass(500 * ms)
+			expect(t, "proposals", len(w.offered), 1)
+			expect(t, "the command", w.offered[0].Kind, c.want)
+			expect(t, "commits wait for it", w.o.Status().Waiting.Has(diskC), false)
+		})
+	}
+}
+
+func TestAStaleDiskStaysOutWhileItsNodeDistrustsIt(t *testing.T) {
+	for name, c := range map[string]struct {
+		verdict DiskHealth
+		rejoins bool
+	}{
+		"it works":             {DiskHealth{}, true},
+		"it is on probation":   {DiskHealth{Probation: true}, false},
+		"it was slow for long": {DiskHealth{Persistent: true}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			tr, w := judgedTrace(t, 2)
+			tr.drop(diskC)
+			tr.restore(diskC)
+			tr.hear(verdictOnC(c.verdict), 300*ms)
+			expect(t, "it rejoins", w.count(EventRejoin) > 0, c.rejoins)
+		})
+	}
+}
+
+func TestOnlyALongAbsenceRestartsTheTimeOfARecord(t *testing.T) {
+	for awayMs, wantMs := range map[int64]int64{100: 410, 200: 1010} {
+		t.Run(fmt.Sprint(awayMs, " ms"), func(t *testing.T) {
+			tr, w := judgedTrace(t, 1)
+			w.held = to[*ReqPrepare](diskC)
+			w.begin(0, 2)
+			tr.run()
+			tr.pass(500 * ms)
+			w.cut(diskC)
+			tr.now += awayMs * ms
+			w.connect(diskC)
+			expect(t, "ms in sync", tr.timeUntil(func() bool { return !tr.v.Member(diskC).InSync }), wantMs)
 		})
 	}
 }

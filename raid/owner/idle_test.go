@@ -158,9 +158,9 @@ func TestWhichUpkeepWakesAnOwner(t *testing.T) {
 			w.begin(0, 2)
 		}, 0},
 		{"an absent stale disk", func() { tr.drop(diskC) }, never},
-		{"a stale disk that backs off", returned, 200},
+		{"a stale disk that backs off", func() { tr.drop(diskC); tr.pass(50 * ms); tr.restore(diskC) }, 150},
 		{"a stale disk that does not start", func() { w.held = is[*ReqStart]; returned() }, 200},
-		{"a resync", func() { w.held = is[*ReqHeld]; returned(); tr.pass(200 * ms) }, 0},
+		{"a resync", func() { w.held = is[*ReqHeld]; returned(); tr.pass(250 * ms) }, 0},
 		{"a salvage", func() { w.shelve = only(CmdSalvaged); tr.change(func(v *Volume) { v.ParityFrom = 9 }) }, 0},
 		{"a takeover by another node", func() { tr.change(func(v *Volume) { v.Epoch++ }) }, 0},
 	} {

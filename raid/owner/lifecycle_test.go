@@ -203,12 +203,13 @@ func TestARepeatedReleaseWaitsOneSecondInAll(t *testing.T) {
 func TestAReleaseEndsATakeoverImmediately(t *testing.T) {
 	tr := newTrace21(t)
 	w := tr.takeover()
-	barrier := w.beginBarrier()
+	w.held = is[*ReqFence]
+	expect(t, "a barrier", w.ends(w.beginBarrier()), DoneDropped)
+	w.held = nil
 	w.o.Release(tr.now)
 	tr.run()
 	expect(t, "released epoch", tr.v.Released, tr.v.Epoch)
 	expect(t, "active", tr.v.Active, false)
-	expect(t, "the barrier", w.done[barrier].Kind, DoneDropped)
 }
 
 func TestWhenAHandoffThatCanWaitBegins(t *testing.T) {
@@ -359,4 +360,20 @@ func TestOnlyACleanScrubClearsTheHolesOfAVolume(t *testing.T) {
 	expect(t, "proposals before a scrub", len(w.proposals(CmdWhole)), 0)
 	w.scrubFor(100 * ms)
 	expect(t, "proposals", len(w.proposals(CmdWhole)), 1)
+}
+
+func TestADeadOwnerReleasesWithoutWaitingForItsLastProposal(t *testing.T) {
+	tr, w := writtenTrace(t)
+	w.shelve = only(CmdStale)
+	tr.lose(diskC)
+	tr.run()
+	w.o.Release(tr.now)
+	tr.run()
+	expect(t, "released epoch", tr.v.Released, tr.v.Epoch)
+}
+
+func TestOlderNodesAreSentNoStepsOfTheInSyncList(t *testing.T) {
+	tr, w := writtenTrace(t)
+	expect(t, "the first list", sent[*ReqInSyncList](w, func() { w.o.KeepInSyncLists(tr.now) }), "A B C")
+	expect(t, "steps", sentWithin[*ReqInSyncList](w, 600*ms), "")
 }

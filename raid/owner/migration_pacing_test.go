@@ -169,6 +169,7 @@ func TestAMigrationCopiesARegionAgainThatItsDestinationHasLost(t *testing.T) {
 	t.Run("not for another disk", func(t *testing.T) {
 		w := plannedMigration(t, 2, 2, 2).serve()
 		expect(t, "copies", w.copiedRegions(func() { w.reportBad(diskA, lost) }), "")
+		expect(t, "progress", w.progress(), "[4]")
 	})
 	t.Run("a handoff causes no cutover", func(t *testing.T) {
 		tr := plannedMigration(t, 2, 2, 2)
@@ -349,4 +350,57 @@ func TestALayoutChangeReportsAnUnreadableBlockOnce(t *testing.T) {
 	tr.pass(1100 * ms)
 	expect(t, "reports", w.reported(EventUnreadable, "cannot get the new layout"), 1)
 	expect(t, "ready for the cutover", tr.v.Full(), false)
+}
+
+// Only a destination shard can be left to the migration. B would otherwise keep its old block.
+func TestAResyncMarksLostBlocksOfAnOrdinaryShardDuringAMigration(t *testing.T) {
+	tr := plannedMigration(t, 1, 2, 0)
+	w := tr.serve()
+	tr.drop(diskB)
+	w.write(1, 9)
+	tr.checkpoint()
+	w.evict()
+	tr.disk(diskC).Spoil(0)
+	tr.restore(diskB)
+	tr.pass(300 * ms)
+	tr.now += 40 * second
+	tr.pass(50 * ms)
+	expect(t, "B is in sync", tr.v.Member(diskB).InSync, true)
+	expect(t, "a read of its block", w.ends(w.beginRead(1, 1)), DoneUnreadable)
+}
+
+func TestADestinationDiskIsToldOfACommit(t *testing.T) {
+	w := plannedMigration(t, 1, 2).serve()
+	w.write(0, 1)
+	expect(t, "Commits", sentWithin[*ReqCommit](w, 20*ms), "A B C D")
+}
+
+func TestACopyInFlightDoesNotCountIfAWriteSkipsItsRegion(t *testing.T) {
+	tr := plannedRecoding(t, 4, 1)
+	w := tr.takeover()
+	w.mute = ofKind(RepFilled)
+	tr.run()
+	tr.disk(diskA).Spoil(1)
+	tr.disk(diskC).Spoil(1)
+	w.write(0, 9)
+	w.mute = nil
+	tr.pass(20 * ms)
+	expect(t, "ready for the cutover", tr.v.Full(), false)
+}
+
+// The write spans two regions of the new layout, and only the first counts as copied.
+func TestAWriteThatSkipsTwoRegionsWaitsForTheCopiedOne(t *testing.T) {
+	tr := plannedRecoding(t, 3, 1)
+	tr.v.Copied = 1
+	for _, d := range tr.disks[:3] {
+		d.SpoilRow(RowKey{Block: 382}, 1)
+		d.SpoilRow(RowKey{Block: 385}, 1)
+	}
+	w := tr.takeover()
+	w.held, w.shelve = is[*ReqRegions], only(CmdCopied)
+	tr.run()
+	token := w.beginIO(&IO{Offset: 767 * BlockBytes, Bytes: 2 * BlockBytes}, 9)
+	expect(t, "the write", w.ends(token), 0)
+	w.shelve = nil
+	expect(t, "when Raft knows", w.ends(token), DoneWrite)
 }

@@ -337,3 +337,47 @@ func TestHostsWaitForAnAbsentDiskOnlyTwoMinutesHoweverManyRowsNeedIt(t *testing.
 	a.volumeChanged(&raid.Volume{Members: []raid.Member{{Disk: 2, InSync: true}}})
 	expect(t, "after the disk's return", failsAt(420*second, 0), false)
 }
+
+func TestOnlyAMarkedHeaderWithoutAPathListsLocations(t *testing.T) {
+	written := func(*raid.ReqHeader) (uint64, int) { return 512, 1024 }
+	location := appendLocations(nil, []uint64{1})[0]
+	lookalike := location
+	lookalike.Path = 0
+	for name, c := range map[string]struct {
+		header raid.ReqHeader
+		want   string
+	}{
+		"a location":              {location, "[{4096 4096}]"},
+		"a host's header":         {lookalike, "[{512 1024}]"},
+		"a write without a frame": {raid.ReqHeader{Path: raid.NoPath}, "[{512 1024}]"},
+	} {
+		expect(t, name, fmt.Sprint(changedBy([]raid.ReqHeader{c.header}, written)), c.want)
+	}
+}
+
+// During a rebuild, one read error would make an intact row look lost.
+func TestNoWriteDiscardsAParityOfADegradedVolume(t *testing.T) {
+	o, stale := rejoining()
+	o.v.LostRows = 1
+	expect(t, "degraded", o.forming.encoder.writesBesideHoles(o.v), false)
+	o.v.Member(stale.id).InSync = true
+	expect(t, "healthy", o.forming.encoder.writesBesideHoles(o.v), true)
+}
+
+// A mirror's copy that was kept as old data may be an image that is older than its region table.
+func TestADoubtedCopyOfAMirrorVouchesForNoRegion(t *testing.T) {
+	_, _, at := threeDisks(1)
+	at.geo.Layout.K, at.geo.Layout.M = 1, 2
+	replies := regionReplies{{1, 9, []raid.Seq{3}}}
+	expect(t, "doubted", replies.last(at.geo, raid.RegionKey{}, 5, raid.DiskSet{1}).any, unknownChange)
+	expect(t, "another is doubted", replies.last(at.geo, raid.RegionKey{}, 5, raid.DiskSet{2}).any, 3)
+}
+
+func TestADiskMissesOnlyTheBlocksOfItsOwnDestinationShards(t *testing.T) {
+	o := migratingOwner()
+	for _, x := range o.disks {
+		x.away.missed = &missed{}
+		x.missesWrite(0, raid.BlockBytes, &o.shards)
+		expect(t, fmt.Sprint("disk ", x.id), x.away.missed.has(raid.RowKey{}), x.id != 2)
+	}
+}

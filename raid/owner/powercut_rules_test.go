@@ -104,6 +104,8 @@ func TestWhichDisksASalvageKeeps(t *testing.T) {
 		{"lists that record no placement", all, func() { c.v.Moved = 9 }},
 		{"lists that record this placement", all, func() { c.disk[3].InSyncList.Places = c.v.Places() }},
 		{"a blank disk that was just added", "[1 2 3] from 1", added},
+		{"in an epoch that no disk remembers", "[1 2 3] from 1", func() { added(); c.v.Member(3).Came = 3 }},
+		{"with migrated data", without3, func() { added(); c.v.Moved = 30 }},
 		{"long ago", without3, func() { added(); c.list(2, 13, 1, 2) }},
 		{"for a migration", without3, func() { added(); c.v.Dests = make([]raid.DestShard, 1) }},
 		{"or by an earlier salvage", without3, func() { added(); c.v.Salvages = 1 }},
@@ -201,5 +203,45 @@ func TestOnlyAWitnessOfItsLastEpochRaisesTheWatermarkOfAnAbsentDisk(t *testing.T
 		c.silence(3)
 		command, _ := c.decision()
 		expect(t, name, c.watermarks(c.v, command)[3].Seq, x.want)
+	}
+}
+
+// Epochs 1 and 2 were trimmed from the history, and the volume is rewound to batch 5 of disk 1.
+func TestOnlyTheDisksOfARewindAreToldTheEndOfTrimmedEpochs(t *testing.T) {
+	for name, c := range map[string]struct {
+		disk    raid.DiskID
+		rewinds bool
+		from    raid.Epoch
+		want    string
+	}{
+		"a kept disk":          {1, true, 3, "[{1 2 5} {3 4 5}]"},
+		"another disk":         {2, true, 3, "[{3 4 5}]"},
+		"an ordinary takeover": {1, false, 3, "[{3 4 5}]"},
+		"nothing was trimmed":  {1, true, 1, "[{1 4 5}]"},
+	} {
+		o := allInSync()
+		o.v.Hist = []raid.HistRange{{From: c.from, To: 4, End: 5}}
+		o.fence.choice = &choice{rewinds: c.rewinds, f: raid.DiskSet{1}, end: 5}
+		expect(t, name, fmt.Sprint(o.historyFor(c.disk)), c.want)
+	}
+}
+
+func TestARecoveredVolumeNamesTheDisksThatItLacks(t *testing.T) {
+	var c takeoverCase
+	c.reset()
+	c.v.Unsure, c.v.Forced, c.disk[2].Damaged, c.disk[3].Damaged = true, true, true, true
+	c.decision()
+	expect(t, "why", c.why, "too few of its disks answer; missing: disks 2 and 3")
+}
+
+func TestAStaleDiskDoesNotKeepAnOverlongHistory(t *testing.T) {
+	for ranges, want := range map[int]bool{histMax: false, histMax + 1: true} {
+		o, _ := rejoining()
+		o.v.Epoch = raid.Epoch(ranges + 1)
+		for e := range raid.Epoch(ranges) {
+			o.v.Hist = append(o.v.Hist, raid.HistRange{From: e + 1, To: e + 1})
+		}
+		_, due := histTrim(o.v, 16)
+		expect(t, fmt.Sprint(ranges, " ranges"), due, want)
 	}
 }

@@ -166,6 +166,7 @@ func TestAnAwaitedBlockIsReadAgainEveryTenSeconds(t *testing.T) {
 func TestAChangeOfTheVolumeEndsTheWaitForABlock(t *testing.T) {
 	tr, w := badWithoutB(t)
 	w.read(0)
+	expect(t, "awaited disks", w.o.Status().Awaited.Disks.Text(), "disk 2")
 	tr.disk(diskA).Mend()
 	tr.change(unrelated)
 	awaited := w.o.Status().Awaited
@@ -197,38 +198,4 @@ func TestWhichAbsentDisksAReadWaitsFor(t *testing.T) {
 			expect(t, "the read", w.ends(w.beginRead(0, 1)), c.want)
 		})
 	}
-}
-
-func TestWhenTheDisksHaveConfirmedTheEpoch(t *testing.T) {
-	tr, w := writtenTrace(t)
-	confirm := func() uint64 {
-		tr.tokens++
-		w.o.Confirm(tr.now, tr.tokens)
-		return tr.tokens
-	}
-	w.held = to[*ReqVerify](diskB, diskC)
-	first := confirm()
-	expect(t, "one disk of three has answered", w.ends(first), 0)
-	later := confirm()
-	expect(t, "questions during a round", sentWithin[*ReqVerify](w, 0), "")
-	answer := intercept[*ReqVerify](w, diskB)
-	unasked := *answer
-	unasked.ID++
-	w.deliver(&unasked)
-	expect(t, "an answer to no question", w.done[first].Kind, 0)
-	w.deliver(answer)
-	expect(t, "two disks have answered", w.done[first].Kind, DoneRead)
-	expect(t, "a request that came after the question", w.done[later].Kind, 0)
-	w.cut(diskC)
-	w.held = nil
-	expect(t, "questions of a repeated round", sent[*ReqVerify](w, func() { tr.run(); confirm() }), "A B")
-}
-
-func TestAStaleDiskConfirmsNoEpoch(t *testing.T) {
-	tr, w := leftC(t)
-	tr.restore(diskC)
-	tr.run()
-	w.held = to[*ReqVerify](diskB)
-	expect(t, "questions", sent[*ReqVerify](w, func() { w.o.Confirm(tr.now, 99) }), "A B")
-	expect(t, "the confirmation", w.done[99].Kind, DoneRead)
 }

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	. "clade/raid"
+	. "clade/raid/owner"
 )
 
 func TestHowReadsAreMergedForTheDisks(t *testing.T) {
@@ -186,4 +187,46 @@ func TestEveryReplyToAReadIsGivenBack(t *testing.T) {
 			expect(t, "replies that are given back", returned, max(lent, 1))
 		})
 	}
+}
+
+// Its copies may differ, and a block must read the same whichever node owns the volume.
+func TestAForcedMirrorIsNotReadFromTheNearestCopy(t *testing.T) {
+	w := mirrorWith(t, SameNode, Remote, Remote)
+	w.tr.change(withHoles)
+	expect(t, "reads by disk", w.readsByDisk(), [3]int{10, 10, 10})
+}
+
+func TestARunThatWasReadOutlastsTheDecodingOfItsNeighbour(t *testing.T) {
+	tr, w := degradedTrace(t, 1)
+	w.mute = silent(diskC)
+	missing, present := w.beginTransfer(0, longBlocks), w.beginTransfer(longBlocks, longBlocks)
+	expect(t, "B's unit", w.ends(present), DoneRead)
+	w.mute = nil
+	expect(t, "further Reads", sent[*ReqRead](w, tr.run), "")
+	expect(t, "A's unit", w.done[missing].Data[0][0], 1)
+}
+
+func TestWhenAFailedReadStartsAScrubOfItsRegion(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit func(*Volume)
+		lost uint64
+	}{"an unknown loss": {unrelated, 1}, "a forced volume": {withHoles, 0}} {
+		t.Run(name, func(t *testing.T) {
+			tr, w := lostRow(t)
+			tr.change(c.edit)
+			expect(t, "the read", w.ends(w.beginRead(0, 1)), DoneUnreadable)
+			expect(t, "lost rows", w.o.Status().Scrub.Lost, c.lost)
+		})
+	}
+}
+
+func TestNewReadsAvoidADiskWhoseQueueIsLong(t *testing.T) {
+	tr, w := coldTrace(t, layout(2, 1))
+	w.mute = w.queued(100*ms, diskA)
+	for row := range 6 {
+		w.read(8 + 4*row)
+	}
+	expect(t, "Reads that are repeated", sentWithin[*ReqRead](w, 420*ms), "")
+	expect(t, "a new read", sent[*ReqRead](w, func() { w.read(0) }), "B0+1 C0+1")
+	expect(t, "all disks are in sync", tr.inSync(diskA, diskB, diskC), true)
 }

@@ -48,11 +48,12 @@ func TestAResyncReplacesAFaultySource(t *testing.T) {
 		"a corrupt sector": func(r *DiskReply) { r.Blocks[0] = nil },
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, w := resyncingC(t, 2, to[*ReqRead](diskA))
+			tr, w := resyncingC(t, 2, is[*ReqRead])
 			r := intercept[*ReqRead](w, diskA)
 			r.Blocks[0] = make([]byte, BlockBytes)
 			fault(r)
-			expect(t, "further Reads", sent[*ReqRead](w, func() { w.deliver(r) }), "D0+1")
+			expect(t, "further Reads", sent[*ReqRead](w, func() { w.deliver(r); w.held = nil }), "D0+1")
+			expect(t, "in sync", tr.v.Member(diskC).InSync, true)
 			w.mustReadFromC()
 		})
 	}
@@ -139,8 +140,10 @@ func TestWhichRefusalsDropAnInSyncDisk(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr, w := rostered(t, layout(2, 1))
-			w.reportBad(diskA, BadRun{Gen: 1, Count: 1})
 			w.refuse = c.refuse
+			if c.stays {
+				w.reportBad(diskA, BadRun{Gen: 1, Count: 1})
+			}
 			w.write(0, 2)
 			tr.pass(600 * ms)
 			expect(t, "it stays", w.reported(EventDropped, "it refused") == 0, c.stays)
@@ -325,4 +328,28 @@ func TestAResyncWaitsLongerForASourceEachTime(t *testing.T) {
 	}
 	tr.pass(9 * second)
 	expect(t, "seconds between the attempts", fmt.Sprint(gaps), "[3 5]")
+}
+
+func TestAShortVolumeStillRebuildsTheExtentsThatHaveSources(t *testing.T) {
+	const diskF DiskID = 6
+	tr := newTrace21(t)
+	tr.addExtent()
+	w := tr.serve()
+	w.write(0, 1)
+	tr.drop(diskF)
+	w.write(lastBlock+1, 7)
+	tr.checkpoint()
+	w = tr.giveUp(false, diskA, diskB)
+	tr.until("it continues", func() bool { return w.o.State() == OwnerActive })
+	tr.restore(diskF)
+	tr.until("F is in sync", func() bool { return tr.v.Member(diskF).InSync })
+	tr.disk(diskD).SpoilRow(RowKey{Extent: 1}, 1)
+	w.mustRead(lastBlock+1, 7)
+}
+
+func TestAProbedDiskThatRefusesHasAnswered(t *testing.T) {
+	tr, w := resyncingC(t, 2, to[*ReqRead](diskA))
+	w.refuse = to[*ReqFill](diskA)
+	expect(t, "Fills", sentWithin[*ReqFill](w, 2100*ms), "A:0 C:1")
+	expect(t, "it has nothing to wait for", w.o.IdleUntilNs() > tr.now, true)
 }

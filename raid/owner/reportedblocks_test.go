@@ -14,7 +14,7 @@ import (
 // reportBad lets a disk report bad blocks in its next Started.
 func (w *tracedOwner) reportBad(d DiskID, runs ...BadRun) {
 	held := w.held
-	w.held = to[*ReqStart](d)
+	w.held = func(r DiskRequest) bool { return to[*ReqStart](d)(r) || (held != nil && held(r)) }
 	w.reconnect(d)
 	started := intercept[*ReqStart](w, d)
 	for _, run := range runs {

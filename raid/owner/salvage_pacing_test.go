@@ -139,3 +139,20 @@ func TestWhatAScrubReports(t *testing.T) {
 		})
 	}
 }
+
+func TestASalvageDiscardsTheParityOfARowWithBadData(t *testing.T) {
+	tr := interruptedSalvage(t, 1, 1)
+	tr.disk(diskA).Spoil(0)
+	w := tr.takeover()
+	tr.serves(w)
+	expect(t, "a read of the bad block", w.ends(w.beginRead(0, 1)), DoneUnreadable)
+	expect(t, "reports of single resyncs", w.reported(EventUnreadable, "the resync of"), 0)
+}
+
+func TestAHandoffBeginsNoSalvage(t *testing.T) {
+	tr := interruptedSalvage(t, 1, 1)
+	w := tr.takeover()
+	w.held = to[*ReqRegions](diskA)
+	w.o.Reply(tr.now, intercept[*ReqRegions](w, diskA))
+	expect(t, "Reads", sent[*ReqRead](w, func() { w.o.Release(tr.now) }), "")
+}

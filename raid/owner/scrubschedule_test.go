@@ -122,3 +122,30 @@ func TestAnUnansweredSuspectDoesNotCountAsSkipped(t *testing.T) {
 	expect(t, "status", s.ScrubStatus, raid.ScrubStatus{Total: 4})
 	expect(t, "suspects", len(s.suspects), 0)
 }
+
+func TestADamagedSuspectThatIsNoLongerAnsweredCountsAsSkipped(t *testing.T) {
+	s := scrubberOf(raid.ScrubStatus{Total: 4}, 0)
+	s.suspect(raid.RegionKey{})
+	s.scrubRounds(second, true, 1)
+	s.scrubRounds(10*second, false, 0)
+	s.scrubRounds(50*second, false, 0)
+	expect(t, "skipped", s.Skipped, 1)
+}
+
+func TestDamageCountsAsKeptIfTooManyRegionsAwaitARetry(t *testing.T) {
+	s := scrubberOf(raid.ScrubStatus{Total: 4}, 0)
+	s.request()
+	for region := range uint32(suspectsMax) {
+		s.keep(&regionScrub{key: raid.RegionKey{Region: 1 + region}, dueNs: hour})
+	}
+	s.scrubRounds(second, true, 1)
+	expect(t, "kept", s.Kept, 1)
+}
+
+func TestARepeatedWriteToALostRowCausesNoFurtherScrub(t *testing.T) {
+	s := scrubberOf(raid.ScrubStatus{Total: 4}, 0)
+	for _, want := range []int{1, 0} {
+		s.doubt(raid.RowKey{}, second)
+		expect(t, "reads", s.scrubRounds(second, true, 0), want)
+	}
+}

@@ -30,7 +30,7 @@ func TestWhichWritesOfAStreamWaitForTheirStripe(t *testing.T) {
 		{"a log on hard disks", 2, 1, func() { p.disks[0].drive.hard = true; queue(64) }, 1, true},
 		{"no parity", 2, 0, func() { queue(64, 65, 66) }, 0, false},
 		{"another host's write", 2, 1, func() { queue(64, 65); p.write(1, 8*blockSectors, blockSectors) }, 0, false},
-		{"after another host's write", 2, 1, func() { p.write(1, 80*blockSectors, blockSectors); queue(64) }, 1, true},
+		{"after another host's write", 3, 1, func() { p.write(1, 80*blockSectors, blockSectors); queue(64) }, 1, true},
 		{"a short stream", 2, 1, func() { queue(8, 9, 10) }, 1, false},
 		{"that has not filled a stripe", 2, 1, func() { inFlight(); queue(9, 10) }, 0, false},
 		{"a host that has not continued", 2, 1, func() {

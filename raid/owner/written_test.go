@@ -88,3 +88,15 @@ func TestAnOwnerAwaitsAtMostEightRegionTables(t *testing.T) {
 	tr.now += 61 * second
 	expect(t, "when the others have expired", w.writtenMiB(9*extentBytes), "unknown")
 }
+
+func TestARegionTableDoesNotWaitForLaterWrites(t *testing.T) {
+	tr, w := writtenTrace(t)
+	w.held = to[*ReqPrepare](diskC)
+	w.begin(0, 2)
+	ack := intercept[*ReqPrepare](w, diskC)
+	expect(t, "questions behind an earlier write", sent[*ReqRegions](w, func() { w.writtenMiB(0) }), "")
+	w.beginIO(&IO{Offset: 2 << 20, Bytes: 2 * BlockBytes}, 1)
+	tr.run()
+	w.deliver(ack)
+	expect(t, "questions", sent[*ReqRegions](w, func() { w.writtenMiB(0) }), "A B C")
+}
