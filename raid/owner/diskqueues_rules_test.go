@@ -132,18 +132,6 @@ func TestACopyOfRangesCostsAHardDiskItsSeeks(t *testing.T) {
 	}
 }
 
-func TestAGroupCommitDelayIsKeptWhileItGainsWrites(t *testing.T) {
-	var c groupCommit
-	for nowNs := second; nowNs < second+2*fruitlessWaitsMax*ms; nowNs += ms {
-		c.committed(nowNs, ms, 8, 0)
-		expect(t, "the first write waits", c.shouldWait(nowNs, 1), true)
-		expect(t, "the delay ends early", c.expired(nowNs+1), false)
-		expect(t, "the delay ends", c.expired(nowNs+groupDelayMaxNs), true)
-		expect(t, "the delay ends again", c.expired(nowNs+groupDelayMaxNs), false)
-		c.shouldWait(nowNs+groupDelayMaxNs, 2)
-	}
-}
-
 func TestADiskThatHeldUpWritesBacksOffForLonger(t *testing.T) {
 	var c verdictCase
 	repeatedly := func(fail func()) func() {

@@ -82,24 +82,17 @@ func TestHowSoonAReadLeavesAFaultyDisk(t *testing.T) {
 
 func TestHowLongReadsAvoidADiskThatHasTimedOut(t *testing.T) {
 	for name, c := range map[string]struct {
-		answers bool
 		afterNs int64
 		want    string
 	}{
-		"just after":           {false, 100 * ms, "B1+1 C1+1"},
-		"after a second":       {false, 1100 * ms, "A1+1"},
-		"it has answered late": {true, 100 * ms, "B1+1 C1+1"},
+		"just after":     {100 * ms, "B1+1 C1+1"},
+		"after a second": {1100 * ms, "A1+1"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr, w := coldTrace(t, layout(2, 1))
 			w.held = to[*ReqRead](diskA)
 			w.read(0)
-			tr.pass(300 * ms)
-			late := intercept[*ReqRead](w, diskA)
-			if c.answers {
-				w.deliver(late)
-			}
-			tr.pass(c.afterNs)
+			tr.pass(300*ms + c.afterNs)
 			expect(t, "Reads", sent[*ReqRead](w, func() { w.read(2) }), c.want)
 		})
 	}
@@ -229,4 +222,36 @@ func TestNewReadsAvoidADiskWhoseQueueIsLong(t *testing.T) {
 	expect(t, "Reads that are repeated", sentWithin[*ReqRead](w, 420*ms), "")
 	expect(t, "a new read", sent[*ReqRead](w, func() { w.read(0) }), "B0+1 C0+1")
 	expect(t, "all disks are in sync", tr.inSync(diskA, diskB, diskC), true)
+}
+
+func TestWhenTheFramesOfATransferBypassTheCacheTogether(t *testing.T) {
+	for name, c := range map[string]struct {
+		next   int
+		cached bool
+	}{"they continue each other": {8, false}, "they do not": {40, true}} {
+		t.Run(name, func(t *testing.T) {
+			_, w := coldTrace(t, layout(2, 1))
+			w.beginTransfer(0, 8)
+			expect(t, "the second frame", w.ends(w.beginTransfer(c.next, 8)), DoneRead)
+			expect(t, "cached", w.o.Status().CacheRows > 0, c.cached)
+		})
+	}
+}
+
+func TestALateReplyReturnsADiskToServiceOnlyIfTheOthersAreNeeded(t *testing.T) {
+	for name, c := range map[string]struct {
+		stale DiskSet
+		want  string
+	}{"they have capacity": {nil, "B1+1 C1+1"}, "one is stale": {DiskSet{diskC}, "A1+1"}} {
+		t.Run(name, func(t *testing.T) {
+			tr, w := coldTrace(t, layout(2, 1))
+			tr.drop(c.stale...)
+			w.held = to[*ReqRead](diskA)
+			w.read(0)
+			late := intercept[*ReqRead](w, diskA)
+			tr.pass(310 * ms)
+			w.deliver(late)
+			expect(t, "the next Reads", sent[*ReqRead](w, func() { w.read(2) }), c.want)
+		})
+	}
 }

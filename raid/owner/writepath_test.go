@@ -298,3 +298,16 @@ func TestSteadyRequestsReuseTheirMemory(t *testing.T) {
 		})
 	}
 }
+
+// A takeover would take a resyncing disk that lacks the batch for one that has lost writes.
+func TestNoDiskIsToldWhatAResyncingDiskHasAcknowledged(t *testing.T) {
+	tr, w := resyncingC(t, 1, is[*ReqRead])
+	w.onSend = func(r DiskRequest) {
+		if commit, ok := r.(*ReqCommit); ok {
+			expect(t, "C's acknowledgement", (&Report{PeerAcks: commit.PeerAcks}).AckOf(diskC), 0)
+		}
+	}
+	w.beginIO(&IO{Offset: regionBlocks * BlockBytes, Bytes: 2 * BlockBytes}, 1)
+	tr.pass(50 * ms)
+	expect(t, "the commit point of C", tr.disk(diskC).Commit(), w.o.Committed())
+}
