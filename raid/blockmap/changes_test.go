@@ -188,3 +188,9 @@ func TestOneFindDoesBoundedWork(t *testing.T) {
 	find(c.straight)
 	expect(t, "after many trimmed ranges", find(c.straight), Range{2 * inheritedSteps, 2*inheritedSteps + 1})
 }
+
+func TestAFullCopyOfATrimmedLeafIsEmpty(t *testing.T) {
+	s := newVolumeWithA(t)
+	s.mustWrite(0, filled(0))
+	expectRanges(t, "ranges", s.changes(0, s.create("b"), 0).Ranges)
+}

@@ -371,3 +371,23 @@ func TestASuspendedStreamOverwritesInPlace(t *testing.T) {
 	s.begins(80, 2)
 	expect(t, "its place", s.placeOf(80), before)
 }
+
+func TestAStreamStillRelocatesScatteredBlocksAfterAnInterruption(t *testing.T) {
+	for name, interrupt := range map[string]func(*straight){
+		"a takeover": (*straight).restart,
+		"a dropped change": func(s *straight) {
+			s.owner.closed = true
+			s.write(1000*perBlock, filled(1))
+			s.owner.closed = false
+		},
+	} {
+		s := newStraight(t, thin).scatter()
+		before := s.placeOf(64)
+		interrupt(s)
+		s.m.Snapshots.Sweep.SetAutomatic(true)
+		s.m.ops.streams = writeStreams{}
+		s.stream(0, 65, 2)
+		expect(t, name, s.placeOf(64) != before, true)
+		expect(t, name+": credit for that", s.m.head.sweep.Credit, 0)
+	}
+}

@@ -159,3 +159,31 @@ func TestOnlyAnAutomaticRunUsesUpTheCredit(t *testing.T) {
 		expect(t, name, s.m.head.sweep.Credit < creditPerBlock, c.uses)
 	}
 }
+
+func TestAnOperatorCannotCancelAnAutomaticRun(t *testing.T) {
+	s := newScattered(t, 1, 24*leafBlocks)
+	sweep := &s.m.Snapshots.Sweep
+	sweep.SetAutomatic(true)
+	s.stream(2*leafBlocks, 2*leafBlocks+60, 1)
+	s.must(sweep.Measure)
+	s.must(func(token uint64) { sweep.Defragment(token, false) })
+	s.must(func(token uint64) { sweep.Request(token, true) })
+	expect(t, "running", s.defragmentation().Running, true)
+}
+
+func TestARunThatMayNotGrowThePoolBorrowsNothing(t *testing.T) {
+	s := newScattered(t, 8, 100)
+	s.requestDefragment()
+	expect(t, "moved blocks", s.defragment(), 0)
+	expect(t, "outcome", s.defragmentation().Outcome, OutOfSpace)
+	expect(t, "borrowed", s.m.Space().Borrowed, false)
+}
+
+func TestVacatingPrefersAnOpenSegment(t *testing.T) {
+	s, _ := newSpiltWide(t, 1)
+	s.expectBlock(0, 9, 1)
+	s.m.head.next = cursorAt(0, 0)
+	s.m.alloc.search.nextOpen = cursorAt(0, 5*leafBlocks)
+	s.vacateStep()
+	expect(t, "its segment", s.m.space.segmentOf(s.placeOf(9)), segment{0, 5})
+}
