@@ -8,7 +8,7 @@ import (
 
 // The audit log shows each command as an operator would have typed it, and never a secret.
 func TestWhatTheAuditLogSays(t *testing.T) {
-	m := caredFor(t)
+	m := caredFor(t).all(&Handoff{Vol: 1, Epoch: 1, Rest: true})
 	m.all(&RepositorySet{Repository{Name: "old", URL: "/old", Suspended: true, Secrets: RepositorySecrets{Key: "k"}}})
 	group, volume := SeriesKey{"nas", Subject{Group: 1}}, SeriesKey{"nas", Subject{Vol: 3}}
 	v3, n2 := m.s.VolumeName(3), m.s.NodeName(2)
@@ -27,6 +27,18 @@ func TestWhatTheAuditLogSays(t *testing.T) {
 		{&SetTrashPeriod{}, "volume trash off"},
 		{&SetTrashPeriod{Vol: 3, Default: true}, "volume trash default --volume " + v3},
 		{&KeepSide{Vol: 3, Fork: raid.Fork{Disk: 2}}, "volume force " + v3 + ", discarding the writes on disk 2"},
+		{&VolumeMove{Vol: 3, Undo: true}, "volume migrate --undo " + v3},
+		{&VolumeMove{Vol: 3, Class: "ssd", Parity: 2}, "volume migrate " + v3 + ` --class "ssd" --layout 2+2`},
+		{&VolumeMove{Vol: 3, Layout: raid.Layout{K: 4, M: 2}}, "volume migrate " + v3 + " --layout 4+2"},
+		{&VolumeMove{Vol: 9, Parity: 2}, "volume migrate " + m.s.VolumeName(9)},
+		{edited(*createCmd(1, 2, 1, 64), func(c *Create) { c.Thin, c.Class = true, NamedClass("ssd") }),
+			`volume create v1 --slot 1 --size 64 MiB --layout 2+1 --class "ssd" --thin`},
+		{&Handoff{Vol: 1}, "site on: volume " + m.s.VolumeName(1)},
+		{&Handoff{Vol: 1, Target: 2}, "handoff " + m.s.VolumeName(1) + " " + n2},
+		{&Handoff{Vol: 3}, "no handoff of volume " + v3},
+		{&Handoff{Vol: 9}, "no handoff of volume " + m.s.VolumeName(9)},
+		{&SetDraining{Node: 2, On: true, Machine: true}, "drain --machine " + n2},
+		{&SetDraining{Node: 2, Rack: true}, "drain --undo --rack " + n2},
 		{&HostAdd{Name: "h"}, "host add h"},
 
 		{&DiskEvacuate{Disk: 1, Undo: true}, "disk evacuate 1 --undo"},

@@ -61,14 +61,11 @@ func TestANewVolumeAvoidsAClassThatWouldWeakenIt(t *testing.T) {
 	create.chooseClass(m.s)
 	expect(t, "no class has enough nodes", create.Class.Name, ClassAny)
 
-	m = newClusterAt(t, MaxFeatureLevel, 6, 1)
-	for i, rack := range "aabbcc" {
-		m.all(&SetRack{Node: raid.NodeID(i + 1), Rack: string(rack)})
-	}
-	m.all(&DiskSetClass{Disks: raid.DiskSet{1, 2, 3, 4, 5, 6}, Class: ClassSSD})
+	m = inRacks(t, "aaab").all(&DiskSetClass{Disks: raid.DiskSet{1, 2}, Class: ClassSSD},
+		&DiskSetClass{Disks: raid.DiskSet{3, 4}, Class: ClassHDD})
 	create = Create{}
 	create.chooseClass(m.s)
-	expect(t, "a class in every rack", create.Class.Name, ClassSSD)
+	expect(t, "all ssds are in one rack", create.Class.Name, ClassHDD)
 }
 
 func TestACopyInheritsAClassUnlessAnOperatorHasChosen(t *testing.T) {

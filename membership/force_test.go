@@ -63,3 +63,73 @@ func TestForcePlan(t *testing.T) {
 		t.Errorf("without any disk: %+v", f)
 	}
 }
+
+func TestWhatAForcePreviewSaysOfEachDisk(t *testing.T) {
+	type preview struct {
+		gone, behind, missing raid.DiskSet
+		needless, oldData     bool
+	}
+	stale := func(m *machine) { m.mustDo(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 3, S: 9}) }
+	damaged := func(m *machine) { m.mustDo(raid.VolumeCommand{Kind: raid.CmdDamaged, Disk: 3}) }
+	unsure := func(m *machine) { m.vol().Data.Unsure = true }
+	for name, c := range map[string]struct {
+		state func(*machine)
+		works raid.DiskSet
+		want  preview
+	}{
+		"a stale disk has old data": {stale, raid.DiskSet{2, 3},
+			preview{gone: raid.DiskSet{1}, behind: raid.DiskSet{3}, oldData: true}},
+		"a damaged disk has none": {damaged, raid.DiskSet{2, 3}, preview{gone: raid.DiskSet{1}}},
+		"the stale disk is away":  {stale, raid.DiskSet{2}, preview{gone: raid.DiskSet{1}, missing: raid.DiskSet{3}}},
+		"unsure, with k disks":    {unsure, raid.DiskSet{2, 3}, preview{gone: raid.DiskSet{1}}},
+		"unsure, with all":        {unsure, raid.DiskSet{1, 2, 3}, preview{needless: true}},
+		"unsure, a stale one is away": {func(m *machine) { stale(m); unsure(m) }, raid.DiskSet{1, 2},
+			preview{gone: raid.DiskSet{3}, missing: raid.DiskSet{3}}},
+	} {
+		m := servedAt(t, levelTrust)
+		c.state(m)
+		f := m.vol().Forcing(c.works)
+		expect(t, name, preview{f.Gone, f.Behind, f.Missing, f.Needless, f.OldBytes > 0}, c.want)
+	}
+	expect(t, "at risk in a degraded volume with snapshots", mapped(t).vol().Forcing(raid.DiskSet{1, 2}).DoubtBytes, 0)
+}
+
+// The older block map may still inherit blocks, so the parent's snapshot must not be deleted.
+func TestARewindPinsTheOriginOfAFlattenedCloneAgain(t *testing.T) {
+	for name, c := range map[string]struct {
+		origin *Origin
+		level  Capability
+		want   OriginState
+	}{
+		"flattened":          {&Origin{Parent: 1, State: Independent}, CapRewindPins, Flattening},
+		"linked":             {&Origin{Parent: 1, State: Linked}, CapRewindPins, Linked},
+		"its parent is gone": {&Origin{Parent: 9, State: Independent}, CapRewindPins, Independent},
+		"during an upgrade":  {&Origin{Parent: 1, State: Independent}, CapRewind, Independent},
+	} {
+		m := mapped(t)
+		m.mustDo(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 3, S: 9})
+		v := m.vol()
+		m.s.FeatureLevel, v.Origin, v.Data.Layout.K = int(c.level), c.origin, 1
+		m.all(&Force{Vol: 1, Epoch: v.Data.Epoch, Ver: v.Data.Ver, Gone: raid.DiskSet{1, 2}, OldData: true,
+			Rewind: raid.DiskSet{3}})
+		expect(t, name, m.vol().Origin.State, c.want)
+		m.release()
+		m.all(&Takeover{Vol: 1, Epoch: v.Data.Epoch, Next: v.Data.Epoch + 1, Node: 1, Term: 1})
+		expect(t, name+": the next epoch", m.vol().Data.Epoch, v.Data.RewindEpoch())
+	}
+}
+
+// Until its data is known to be whole, a cutover could delete the only copy of some blocks.
+func TestAVolumeInDoubtKeepsItsSourceShards(t *testing.T) {
+	for name, doubt := range map[string]func(*raid.Volume){
+		"unsure":   func(d *raid.Volume) { d.Unsure = true },
+		"forced":   func(d *raid.Volume) { d.Forced = true },
+		"a rewind": func(d *raid.Volume) { d.RewindTo = raid.DiskSet{1, 2} },
+	} {
+		m := full(t)
+		expect(t, "ready without a doubt", m.vol().ReadyForCutover(m.s), true)
+		doubt(m.vol().Data)
+		expect(t, name+": ready", m.vol().ReadyForCutover(m.s), false)
+		expect(t, name+": rescued by a cutover", m.vol().Forcing(raid.DiskSet{1, 4}).DoubtBytes == 0, false)
+	}
+}

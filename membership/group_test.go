@@ -197,3 +197,51 @@ func TestARecoveryTellsDeletedSetsFromForgottenOnes(t *testing.T) {
 		t.Errorf("the sets from before the recovery are %v", old)
 	}
 }
+
+func TestWhichSnapshotsOfItsVolumesAGroupKeeps(t *testing.T) {
+	m := grouped(t)
+	g, commit := &m.s.Groups, m.begin("a", SetScheduled)
+	set, unknown := commit.Set, SetID{9}
+	keeps := func(vol raid.VolumeID, id SetID) bool { return g.Keeps(vol, id.SnapshotID(vol)) }
+	expect(t, "while it is being taken", keeps(1, set), true)
+	m.rejects(&SetBegin{Group: 1, Name: "a", Kind: SetManual}, ErrTaking)
+	m.rejects(&SetCommit{Set: set, Members: commit.Members[:1]}, ErrNotFound)
+	m.all(commit)
+	expect(t, "of a volume outside it", keeps(3, set), false)
+	expect(t, "another volume's member", g.Keeps(1, set.SnapshotID(2)), false)
+	expect(t, "of an unknown set", keeps(1, unknown), false)
+	expect(t, "expendable", g.Expendable(g.Set(set), nil), true)
+	expect(t, "expendable while pinned", g.Expendable(g.Set(set), SetPins{set: m.vol()}), false)
+	expect(t, "a manual one is expendable", g.Expendable(g.Set(m.takeSet("b", SetManual)), nil), false)
+
+	m.all(&GroupRollback{Set: set, Version: g.Group(1).Version, Name: "undo"})
+	undo := g.Group(1).Rollback.Undo.ID
+	expect(t, "the undo snapshot of a rollback", keeps(1, undo), true)
+	expect(t, "of an unknown set meanwhile", keeps(1, unknown), false)
+	expect(t, "the rollback's target is expendable", g.Expendable(g.Set(set), nil), false)
+	m.all(&MemberRolledBack{Vol: 1, Undo: undo}).tries(verdicts{
+		"a repeated report":      {&MemberRolledBack{Vol: 1, Undo: undo}, errStale},
+		"of an earlier rollback": {&MemberRolledBack{Vol: 2, Undo: unknown}, errStale},
+		"of another volume":      {&MemberRolledBack{Vol: 3, Undo: undo}, errStale},
+	})
+	m.all(&MemberRolledBack{Vol: 2, Undo: undo}).rejects(&MemberRolledBack{Vol: 2, Undo: undo}, errStale)
+
+	g.Set(set).Member(1).Lost = true
+	expect(t, "a lost member", keeps(1, set), false)
+	m.rejects(&GroupRollback{Set: set, Version: g.Group(1).Version, Name: "again"}, ErrInvalid)
+}
+
+func TestAMalformedGroupSnapshotIsNotBegun(t *testing.T) {
+	valid := SetBegin{Volumes: []raid.VolumeID{3}, Name: "a", Kind: SetManual}
+	m := grouped(t)
+	rejectsEach(m, valid, ErrInvalid, map[string]func(*SetBegin){
+		"no name":                   func(c *SetBegin) { c.Name = "" },
+		"a long name":               func(c *SetBegin) { c.Name = tooLong },
+		"scheduled without a group": func(c *SetBegin) { c.Kind = SetScheduled },
+	})
+	rejectsEach(m, valid, ErrNotFound, map[string]func(*SetBegin){
+		"a deleted volume": func(c *SetBegin) { c.Volumes = []raid.VolumeID{9} },
+	})
+	_, err := ParseSetID("0102")
+	expectError(t, "a short id", err, ErrInvalid)
+}

@@ -206,3 +206,83 @@ func TestWhichShardsADiskHasYetToAllocate(t *testing.T) {
 		expect(t, name, m.vol().HasDeferredShards(c.disk), c.want)
 	}
 }
+
+func TestWhenAVolumeIsDefragmented(t *testing.T) {
+	m := mapped(t).upgraded()
+	expect(t, "automatically on flash", m.vol().AutoDefragments(m.s), false)
+	m.s.Disk(1).Class = ClassHDD
+	expect(t, "on a hard disk", m.vol().AutoDefragments(m.s), true)
+	m.s.Defaults.ManualDefragment = true
+	expect(t, "when that is turned off", m.vol().AutoDefragments(m.s), false)
+	expect(t, "during an upgrade", tokenState(int(CapDefragment)-1).AutoDefragments(), false)
+	for want, state := range map[string]func(*Volume){
+		"":                                     func(*Volume) {},
+		"the volume has lost blocks":           func(v *Volume) { v.Data.LostRows = 1 },
+		"the volume is returning unused space": func(v *Volume) { v.Pool.Shrink = &Shrink{Stage: ShrinkLeaving} },
+		"the volume is allocating more space":  func(v *Volume) { v.Growth = &Growth{} },
+		"the volume is migrating":              func(v *Volume) { v.Data.Dests = []raid.DestShard{{}} },
+		"the volume is degraded":               func(v *Volume) { v.Data.Members[0].InSync = false },
+	} {
+		v := roundTrip(t, m.s).Volume(1)
+		state(v)
+		expect(t, "it waits", v.DefragmentWaitsFor(), want)
+	}
+}
+
+func TestAMachineGoesByItsHostNameUnlessThatIsAmbiguous(t *testing.T) {
+	first := Node{ID: 1, Name: "n1", Host: "h", Machine: Machine{Name: "id1"}}
+	for name, c := range map[string]struct {
+		other Node
+		want  string
+	}{
+		"another host":          {Node{ID: 2, Host: "g"}, "h"},
+		"the same machine":      {Node{ID: 2, Host: "h", Machine: first.Machine}, "h"},
+		"the same host name":    {Node{ID: 2, Host: "h"}, "n1"},
+		"a machine of the name": {Node{ID: 2, Machine: Machine{Name: "h", Named: true}}, "n1"},
+	} {
+		expect(t, name, Machines{first, c.other}.Name(1), c.want)
+	}
+	expect(t, "a removed node", Machines{first}.Name(9), "9")
+}
+
+func TestANewClusterAwaitsItsNodesUntilAVolumeIsCreated(t *testing.T) {
+	m := newClusterAt(t, MaxFeatureLevel, 1, 1).all(&AwaitNodes{Count: 2},
+		&NodeJoin{Name: "n2", Node: infoAt(2, MaxFeatureLevel)}, &NodeBoot{Node: 2, Info: infoAt(2, MaxFeatureLevel)})
+	expect(t, "after one has started", AwaitedNodes(m.s), 1)
+	expect(t, "after a volume", AwaitedNodes(m.all(createCmd(1, 1, 0, 64)).s), 0)
+}
+
+// The pool has two parts of 512 MiB. The thin volume has 1 TiB, and the thick one 256 MiB.
+func TestWhenAPoolCanDoWithoutItsLastPart(t *testing.T) {
+	for name, c := range map[string]struct {
+		thick   bool
+		freeMiB uint64
+		fits    bool
+	}{
+		"a sixteenth would be free":      {false, 512 + 33, true},
+		"less would":                     {false, 512 + 31, false},
+		"all of a thick volume fits":     {true, 512 + 1, true},
+		"no reserve for its map is left": {true, 512, false},
+	} {
+		p := &Pool{SizeBytes: 1 << 40}
+		if c.thick {
+			p = &Pool{SizeBytes: 256 << 20, Home: 256 * blocksPerMiB}
+		}
+		p.Parts = []uint64{p.Home + 512*blocksPerMiB, p.Home + 1024*blocksPerMiB}
+		expect(t, name, (&Volume{Pool: p}).FitsInParts(1, PoolUse{FreeBytes: c.freeMiB << 20}), c.fits)
+	}
+}
+
+func TestALateTrashPeriodDoesNotStart(t *testing.T) {
+	m := grouped(t).withTrash()
+	m.all(m.deletionIn(DeleteNormally, 3))
+	m.s.Volume(3).Trash.SinceMs = 0
+	ver := m.s.Volume(3).Data.Ver
+	m.tries(verdicts{
+		"in time":                {&StartTrashPeriod{Vol: 3, Ver: ver}, nil},
+		"of an earlier deletion": {&StartTrashPeriod{Vol: 3, Ver: ver - 1}, errStale},
+		"of a live volume":       {&StartTrashPeriod{Vol: 1}, errStale},
+		"of a purged volume":     {&StartTrashPeriod{Vol: 9}, errStale},
+	})
+	m.refusesWith(&Undelete{Vol: 1}, "is not in the trash")
+}

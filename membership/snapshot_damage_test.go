@@ -39,24 +39,31 @@ func TestAnImpossibleStateIsNotRestored(t *testing.T) {
 		"no extents":  func() { withoutExtents(raid.Layout{K: 2, M: 1}, 1) },
 	}
 	impossible := map[string]func(){
-		"a negative time":    func() { s.TimeMs = -1 },
-		"a distant time":     func() { s.TimeMs = maxClockMs + 1 },
-		"a negative level":   func() { s.FeatureLevel = -1 },
-		"node 0":             func() { s.Nodes[0].ID = 0 },
-		"a future node":      func() { s.NextNode = 3 },
-		"a node twice":       func() { s.Nodes[1].ID = 1 },
-		"disk 0":             func() { s.Disks[0].ID = 0 },
-		"a future disk":      func() { s.NextDisk = 3 },
-		"a disk twice":       func() { s.Disks[1].ID = 1 },
-		"a huge disk":        func() { s.Disks[0].CapacityMiB = MaxDiskMiB + 1 },
-		"volume 0":           func() { pooled.Data.ID = 0 },
-		"a future volume":    func() { s.NextVolume = 3 },
-		"a volume twice":     func() { d.ID = 1 },
-		"too many tokens":    func() { s.Credentials.Tokens = make([]Token, MaxTokens+1) },
-		"too many invites":   func() { s.Credentials.Invites = make([]Invite, MaxInvites+1) },
-		"too many requests":  func() { s.Dedupe = make([]Dedupe, maxDedupeNow+1) },
-		"a nameless peer":    func() { s.Replication.Peers = []Peer{{}} },
-		"a group of nothing": func() { s.Groups.All = []*Group{{ID: 9, Volumes: []raid.VolumeID{9}}} },
+		"a negative time":         func() { s.TimeMs = -1 },
+		"a distant time":          func() { s.TimeMs = maxClockMs + 1 },
+		"a negative level":        func() { s.FeatureLevel = -1 },
+		"node 0":                  func() { s.Nodes[0].ID = 0 },
+		"a future node":           func() { s.NextNode = 3 },
+		"a node twice":            func() { s.Nodes[1].ID = 1 },
+		"disk 0":                  func() { s.Disks[0].ID = 0 },
+		"a future disk":           func() { s.NextDisk = 3 },
+		"a disk twice":            func() { s.Disks[1].ID = 1 },
+		"a huge disk":             func() { s.Disks[0].CapacityMiB = MaxDiskMiB + 1 },
+		"volume 0":                func() { pooled.Data.ID = 0 },
+		"a future volume":         func() { s.NextVolume = 3 },
+		"a volume twice":          func() { d.ID = 1 },
+		"too many tokens":         func() { s.Credentials.Tokens = make([]Token, MaxTokens+1) },
+		"too many invites":        func() { s.Credentials.Invites = make([]Invite, MaxInvites+1) },
+		"too many requests":       func() { s.Dedupe = make([]Dedupe, maxDedupeNow+1) },
+		"a nameless peer":         func() { s.Replication.Peers = []Peer{{}} },
+		"a null group":            func() { s.Groups.All = []*Group{nil} },
+		"a group twice":           func() { s.Groups.All = []*Group{{ID: 1}, {ID: 1}} },
+		"a rollback without undo": func() { s.Groups.All = []*Group{{ID: 1, Rollback: &Restoration{}}} },
+		"a null set":              func() { s.Groups.Sets = []*Set{nil} },
+		"sets out of order":       func() { s.Groups.Taking = []*Set{{ID: SetID{2}}, {ID: SetID{1}}} },
+		"a null series":           func() { s.Groups.Backups.Series = []*Series{nil} },
+		"too many MACs of a host": func() { s.Hosts = Hosts{{Name: "h", MACs: make([]aoe.MAC, MaxHostMACs+1)}} },
+		"a group of nothing":      func() { s.Groups.All = []*Group{{Volumes: []raid.VolumeID{9}}} },
 
 		"the first shelf again":   func() { shelf(7, 7) },
 		"another shelf's MACs":    func() { shelf(8, 9) },
@@ -154,5 +161,28 @@ func TestMalformedExtentsAreRefused(t *testing.T) {
 	} {
 		_, err := unpackExtents(c.packed)
 		expectError(t, name, err, c.want)
+	}
+}
+
+func TestAnImpossibleLayoutChangeIsNotRestored(t *testing.T) {
+	for name, change := range map[string]func(*Volume, *raid.Volume){
+		"an invalid request":     func(v *Volume, _ *raid.Volume) { v.Choice.Layout.K = 40 },
+		"an invalid layout":      func(_ *Volume, d *raid.Volume) { d.Recoding.Layout.UnitBytes = 3 },
+		"no shards":              func(_ *Volume, d *raid.Volume) { d.Dests = nil },
+		"half an extent":         func(_ *Volume, d *raid.Volume) { d.Dests = d.Dests[:1] },
+		"an extent too many":     func(_ *Volume, d *raid.Volume) { d.Dests = slices.Repeat(d.Dests, 2) },
+		"another extent":         func(_ *Volume, d *raid.Volume) { d.Dests[1].Extent = 1 },
+		"a position twice":       func(_ *Volume, d *raid.Volume) { d.Dests[1].Position = 0 },
+		"no disk":                func(_ *Volume, d *raid.Volume) { d.Dests[1].Disk = 0 },
+		"another size":           func(_ *Volume, d *raid.Volume) { d.Dests[1].Regions++ },
+		"parity removed":         func(_ *Volume, d *raid.Volume) { d.Recoding.Unrotated = -1 },
+		"too much parity added":  func(_ *Volume, d *raid.Volume) { d.Recoding.Unrotated = 2 },
+		"an empty next step":     func(v *Volume, _ *raid.Volume) { v.Planned = &Migration{} },
+		"a next step of a shard": func(v *Volume, d *raid.Volume) { v.Planned = &Migration{Shards: d.Dests[:1]} },
+	} {
+		s := roundTrip(t, changingLayout(t))
+		change(s.Volumes[0], s.Volumes[0].Data)
+		_, err := Restore(s.Snapshot())
+		expectError(t, name, err, ErrSnapshot)
 	}
 }
