@@ -172,7 +172,7 @@ func TestAWriteReadsItsNeighboursUnlessItsBatchOverwritesThem(t *testing.T) {
 		w := tr.serve()
 		tr.pass(10 * ms)
 		expect(t, "progress of an unwritten volume", w.progress(), "[4]")
-		expect(t, "Reads", sent[*ReqRead](w, func() { w.write(0, 9) }), "A0+1 B0+1 E0+1")
+		expect(t, "Reads", sent[*ReqRead](w, func() { w.write(0, 9) }), "A0+1 E0+1 B0+1")
 		expect(t, "ready for the cutover", tr.v.Full(), true)
 	})
 }
