@@ -3,6 +3,8 @@ package blockmap
 import (
 	"bytes"
 	"testing"
+
+	"clade/raid"
 )
 
 // reuse overwrites the freed blocks, so that a tree that still names one reads wrong data.
@@ -314,4 +316,39 @@ func TestDeletingTheLastSnapshotUnblocksTheHomeBlocks(t *testing.T) {
 	s.restart()
 	s.write(0, filled(1))
 	expect(t, "before the table is read", s.m.Snapshots.Unblocks(nil), false)
+}
+
+func TestADeletionInAFlattenedCloneCountsTheBaseTreeInItsSteps(t *testing.T) {
+	for name, limit := range map[string]func(*shape){
+		"blocks that it reads":  func(s *shape) { s.stepMaps = levelsMax + 8 },
+		"blocks that it writes": func(s *shape) { s.stepPages = 5 },
+	} {
+		data := map[uint64]byte{}
+		c := newCloned(t, 16*leafBlocks, data)
+		c.create("a")
+		for leaf := range uint64(16) {
+			data[leaf*leafBlocks] = 1
+			c.mustWrite(leaf*leafBlocks, filled(2))
+		}
+		c.flatten()
+		c.run(deleteA)
+		limit(&c.m.shape)
+		free := c.m.Space().Free
+		c.m.Snapshots.Step(true)
+		c.settle()
+		if freed := c.m.Space().Free - free; freed == 0 || freed > 5 {
+			t.Errorf("%s: a step frees the copies of %d leaves", name, freed)
+		}
+	}
+}
+
+// A copied block is never overwritten in place, whichever snapshots are deleted.
+func TestNoDeletionUnblocksTheOverwriteOfACopiedBlock(t *testing.T) {
+	c := newCloned(t, 4, map[uint64]byte{0: 1})
+	c.m.cfg.Parts = []uint64{1 + tableBlocks + 1 + levelsMax + 1}
+	c.restart()
+	c.flatten()
+	a := c.create("a")
+	expect(t, "the write", c.write(0, filled(2)), raid.DoneDropped)
+	expect(t, "unblocks", c.m.Snapshots.Unblocks([]uint32{a}), false)
 }

@@ -306,3 +306,16 @@ func TestAWriteToACloneWaitsForAnEarlierReadOfItsBlock(t *testing.T) {
 	expect(t, "the read", c.done[read].Data[0][0], 1)
 	c.expectBlock(0, 0, 2)
 }
+
+func TestACloneRemembersOnlyTheLatestAnswersAboutRanges(t *testing.T) {
+	c := newCloned(t, 100, nil)
+	c.parent = func(f Fetch) Reply { return Reply{Fetch: f, Next: f.From + 1} }
+	for from := range uint64(windowsMax + 1) {
+		c.must(func(token uint64) { c.m.Clone.Inherited(token, from) })
+	}
+	c.fetches = 0
+	for _, from := range []uint64{windowsMax, 0} {
+		c.must(func(token uint64) { c.m.Clone.Inherited(token, from) })
+	}
+	expect(t, "fetches for the newest and the oldest", c.fetches, 1)
+}

@@ -203,3 +203,31 @@ func TestAMendFindsTheVolumesParentAfterADeletion(t *testing.T) {
 		expect(t, name, s.m.head.parent, c.want)
 	}
 }
+
+// The freed blocks of that ancestor may hold other data by now.
+func TestARollbackToADamagedSnapshotDoesNotReturnToAHalfDeletedOne(t *testing.T) {
+	s := newStraight(t, thin)
+	s.mustWrite(0, filled(1))
+	s.loseLeaf(0)
+	b := s.overwriteTwoLeaves()
+	c, leaf := s.create("c"), s.pathTo(0)[levelsMax-1]
+	s.deleteOneLeaf(b)
+	s.owner.disk[leaf] = filled(0)
+	s.restart()
+	s.must(func(token uint64) { s.m.Snapshots.Rollback(token, c, Snapshot{Name: "undo", ID: idOfNew}) })
+	s.expectBlock(0, 0, 1)
+}
+
+func TestAMendFindsALostDeletionInAMapThatExceedsTheCache(t *testing.T) {
+	const leaves = cacheMin + 32
+	s := newStraight(t, thin)
+	s.mustWrite(leaves*leafBlocks, filled(1))
+	a := s.create("a")
+	for leaf := range uint64(leaves + 1) {
+		s.mustWrite(leaf*leafBlocks+1, filled(2))
+	}
+	older := s.versions(thin.Home + 1)
+	s.freeSnapshots(a)
+	s.salvage(older)
+	expect(t, "snapshots", len(s.run((*Keeper).List).Snapshots), 0)
+}

@@ -187,3 +187,23 @@ func TestVacatingPrefersAnOpenSegment(t *testing.T) {
 	s.vacateStep()
 	expect(t, "its segment", s.m.space.segmentOf(s.placeOf(9)), segment{0, 5})
 }
+
+func TestAnEvacuationLooksAtAllPagesBeforeItChooses(t *testing.T) {
+	last := 2 * fullShape.stepPages
+	for name, c := range map[string]struct {
+		free map[int]int
+		want error
+	}{
+		"free space at the end":  {map[int]int{last: 4096}, nil},
+		"less than two segments": {map[int]int{last: 512}, ErrFull},
+	} {
+		s := fullPool(t, last+1, c.free)
+		sweep := &s.m.Snapshots.Sweep
+		var err error
+		for range 3 {
+			err = s.ask(func(token uint64) { sweep.step(token, func() error { return sweep.evacuate(token) }) }).Err
+		}
+		expect(t, name, err, c.want)
+		expect(t, name+": segments are chosen", len(s.m.alloc.evacuating) > 0, err == nil)
+	}
+}
