@@ -36,6 +36,8 @@ func TestInvalidRequestsAreRefusedImmediately(t *testing.T) {
 		"a group before the upgrade": {10, wire.AdminRequest{Kind: wire.KindGroup},
 			"clade upgrade finish"},
 		"no operation on snapshots": {9, wire.AdminRequest{Kind: "snapshot"}, `needs an "op"`},
+		"a clone of a missing volume": {newest, wire.AdminRequest{Kind: "snapshot", Snapshot: new(cloning("s", 5))},
+			"does not exist"},
 		"a rewind of a missing volume": {newest, wire.AdminRequest{Kind: wire.KindPlanRewind},
 			"does not exist"},
 	} {
@@ -374,4 +376,18 @@ func TestAPeersUnknownRequestIsRefused(t *testing.T) {
 	r := following(t)
 	r.from(2, wire.PeerMessage{Admin: &wire.AdminRequest{Kind: "newer", Index: 1}})
 	r.expect("replies", r.receivers(isReply), nodes{2})
+}
+
+// The first proposal may still apply, and the operator would be told that it had failed.
+func TestAProposalOnItsWayIsNotRefusedForFragmentation(t *testing.T) {
+	r := following(t)
+	r.stalled = true
+	call := r.propose(statetest.Create(1, 2, 1, 100))
+	r.n.State().Disk(2).CapacityMiB = 100
+	r.say(2, func(hb *wire.Heartbeat) {
+		hb.Notes = []wire.DiskNote{{Disk: 2, Pieces: slices.Repeat([]uint64{2}, 50)}}
+	})
+	r.pass(adminRetryNs)
+	r.resume()
+	r.expectReply(call, succeeds)
 }

@@ -137,11 +137,13 @@ func TestADeletionSucceedsIfAnEarlierLeadersProposalHasTrashedTheVolume(t *testi
 	r := leading(t, 1)
 	r.must(&membership.SetTrashPeriod{Seconds: 60})
 	call := r.ask(deleting(1, ""))
+	ver := r.volume(1).Data.Ver
 	r.stalled = true
 	r.release(1)
-	r.commit(2, &membership.Delete{Vol: 1, Epoch: 1, Ver: r.volume(1).Data.Ver + 1})
+	r.commit(2, &membership.Delete{Vol: 1, Epoch: 1, Ver: ver})
 	r.acknowledge(r.n.group.Applied() + 1)
 	r.resume()
+	r.expectReply(call, waits)
 	r.pass(adminRetryNs)
 	r.expectReply(call, succeeds)
 }

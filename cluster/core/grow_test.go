@@ -318,3 +318,26 @@ func TestWhenAnOwnerHandsOffToMigrate(t *testing.T) {
 		})
 	}
 }
+
+func TestAGrowthOntoOneDiskDoesNotExposeTheOrphanedDataOfAnother(t *testing.T) {
+	r := twoDisks(t)
+	r.must(&membership.DiskAdd{Node: 1, UUID: membership.UUID{9}, CapacityMiB: 100})
+	r.recoverCluster()
+	r.open(7)
+	r.open(4, forgottenGrowth)
+	r.grow(16, 2, 3, 7)
+	r.expectOrders("make 7/1")
+	r.expect("orphaned volumes", r.n.UnknownOn(4), "[1]")
+}
+
+func TestAReturnedDiskMakesTheShardsOfEachPartThatItHasMissed(t *testing.T) {
+	r := following(t)
+	r.serveAt(r.create(thinly), 3)
+	r.forget()
+	r.edit(1, func(v *membership.Volume) {
+		v.Data.Member(1).InSync = false
+		v.Pool.Deferred = []membership.DeferredShards{{Gen: 2, Disks: raid.DiskSet{1}},
+			{Gen: 3, Disks: raid.DiskSet{1}}}
+	})
+	r.expectOrders("keep 1/1", "make 1/1", "keep 1/1", "make 1/1")
+}

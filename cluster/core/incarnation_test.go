@@ -13,6 +13,7 @@ import (
 	"clade/membership/statetest"
 	"clade/raid"
 	"clade/raid/owner"
+	"clade/store/raftlog"
 )
 
 func TestANodeDoesNotStartFromDamagedRecords(t *testing.T) {
@@ -21,6 +22,14 @@ func TestANodeDoesNotStartFromDamagedRecords(t *testing.T) {
 	opt.Divergence = []byte("{")
 	if _, err := New(r.now, opt); err == nil {
 		t.Error("the node has started without knowing whether it had halted")
+	}
+	snapshot, log := raftSnapshot(r.n.State()), raftlog.NewMemory()
+	snapshot.Data = []byte("{")
+	if err := log.Write(raftlog.Batch{Snapshot: snapshot}); err != nil {
+		t.Fatal(err)
+	}
+	if _, err := New(r.now, Options{ID: 1, Storage: log}); err == nil {
+		t.Error("the node has started from a damaged Raft snapshot")
 	}
 }
 
@@ -347,4 +356,41 @@ func TestANodeWhoseClockHasStoppedAsksTheVotersAgain(t *testing.T) {
 	r.forget()
 	r.from(3, wire.PeerMessage{HeartbeatAck: &ack})
 	r.expect("heartbeats", r.receivers(isHeartbeat), nodes{2, 3})
+}
+
+// After a crash, the next process could not prove the end of a term that is not in its state file.
+func TestAProcessOwnsNothingUntilItsTermIsDurable(t *testing.T) {
+	c := threeNodes(t)
+	c.Must(1, statetest.Create(1, 2, 1, 8))
+	r := startRig(t, c)
+	r.leader, r.stalled = 2, true
+	r.n.PeerUp(r.now, 2)
+	r.heartbeats()
+	r.replicate(r.pending[0])
+	r.replicate(r.encode(2, &membership.Takeover{Vol: 1, Next: 1, Node: 1, Term: 2}))
+	r.take(r.n.Turn(r.now))
+	r.deliver()
+	r.expect("the owner in the state", r.volume(1).Data.Owner, 1)
+	r.expect("owners before the write", len(r.n.Owners(r.now)), 0)
+	r.settle()
+	r.expect("owners afterwards", len(r.n.Owners(r.now)), 1)
+}
+
+func TestAStarvedNodeIsToldFromOneWithRareHeartbeats(t *testing.T) {
+	for name, c := range map[string]struct {
+		settings *wire.Settings
+		starved  bool
+	}{
+		"it does not report its settings": {nil, true},
+		"it does not report its interval": {&wire.Settings{}, true},
+		"its interval is a second":        {&wire.Settings{Heartbeat: second}, false},
+	} {
+		r := following(t)
+		for i := range int64(3) { // it sends one heartbeat a second
+			r.say(3, func(hb *wire.Heartbeat) {
+				hb.ID, hb.Settings, hb.Load = uint64(100+i), c.settings, &wire.Load{AtNs: i * second}
+			})
+		}
+		r.expect(name, r.n.View(r.now).Heard[2].Starved > 0, c.starved)
+	}
 }

@@ -175,8 +175,8 @@ func TestHostsAreLoggedWhenTheyComeAndGo(t *testing.T) {
 		expectSame(t, fmt.Sprint("events after ", out.now/second, " s"), len(out.Events), step.events)
 	}
 	r := newRig(t, threeNodes(t), listening)
-	r.pass(100 * ms)
-	r.expect("refusals without a login", r.logged("was refused"), 0)
+	e.refusals(r.n.nvme.target, out)
+	r.expect("events without a refused login", len(out.Events), 2)
 }
 
 func TestANodeOffersNVMeWhileAListenerIsOpen(t *testing.T) {

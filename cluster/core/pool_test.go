@@ -1,10 +1,12 @@
 package core
 
 import (
+	"math"
 	"slices"
 	"testing"
 
 	"clade/cluster/core/front"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -63,8 +65,10 @@ func TestWhenAPoolGrows(t *testing.T) {
 			r.stalled, v.pool = true, c.others
 			r.forget()
 			v.Wake()
-			r.pass(poolAgainNs / 2)
-			r.expect("plans", len(proposals[*membership.GrowPool](r)), c.plans)
+			for _, ns := range []int64{ms, poolAgainNs / 2} {
+				r.pass(ns)
+				r.expect("plans", len(proposals[*membership.GrowPool](r)), c.plans)
+			}
 		})
 	}
 }
@@ -111,28 +115,70 @@ func TestOnlyAnUrgentPartInterruptsAResync(t *testing.T) {
 	r.expect("during a release", v.poolTurns(true), false)
 }
 
-func TestWhenAShortVolumeDeletesItsScheduledSnapshot(t *testing.T) {
+func (r *rig) takeScheduledSnapshot() {
+	q := aboutSnapshots(1, wire.SnapshotSchedule)
+	q.Snapshot.Schedule = &wire.Schedule{Hourly: 2}
+	r.ask(q)
+	r.pass(400 * ms)
+}
+
+func (r *rig) takeRecoveryPoint() {
+	owner := func(request replication.Request) (replication.Reply, error) {
+		request.Nonce, request.IntervalMs = replication.ID{1, byte(r.serial)}, 10_000
+		q := aboutSnapshots(1, wire.SnapshotReplicate)
+		q.Snapshot.Replication = &request
+		call := r.ask(q)
+		r.pass(100 * ms)
+		r.expectReply(call, succeeds)
+		return *r.replies[call].Snapshots.Replication, nil
+	}
+	start := replication.Request{Op: replication.OpStart, Link: testLink, Role: replication.Primary,
+		Keep: replication.Retention{Hourly: 1}}
+	for _, request := range []replication.Request{start, {Op: replication.OpSync, Link: testLink}} {
+		if _, err := replication.Command(owner, request); err != nil {
+			r.t.Fatal(err)
+		}
+	}
+}
+
+func TestWhenAFullVolumeDeletesItsOwnSnapshots(t *testing.T) {
+	scheduled, point := (*rig).takeScheduledSnapshot, (*rig).takeRecoveryPoint
 	for name, c := range map[string]struct {
-		offer   wire.ReclaimStep
-		deletes bool
+		take             func(*rig)
+		offer            wire.ReclaimStep
+		stalled, growing bool
+		deletes          bool
 	}{
-		"another volume would have to delete its own": {wire.ReclaimSnapshot, true},
-		"another volume has unused space":             {wire.ReclaimUnused, false},
+		"a snapshot, before that of another volume": {take: scheduled, offer: wire.ReclaimSnapshot, deletes: true},
+		"no snapshot while space is unused":         {take: scheduled, offer: wire.ReclaimUnused},
+		"a snapshot, if that takes too long": {take: scheduled, offer: wire.ReclaimUnused, stalled: true,
+			deletes: true},
+		"a point, if nothing else is left":     {take: point, deletes: true},
+		"no point while others have snapshots": {take: point, offer: wire.ReclaimSnapshot},
+		"a point, if they take too long": {take: point, offer: wire.ReclaimSnapshot, stalled: true,
+			deletes: true},
+		"no point while a growth waits for a disk": {take: point, growing: true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := smallPool(t)
-			r.freeSpace(1)
-			r.serveAt(r.create(thinly), 3)
-			other := &wire.PoolReport{Parts: 1, Bytes: 1 << 20, FreeBytes: 1 << 20, Offer: wire.Offer{Step: c.offer}}
-			r.say(3, reporting(wire.VolumeReport{Vol: 2, Pool: other}))
-			r.fill(nearlyFull / 2)
-			schedule := aboutSnapshots(1, wire.SnapshotSchedule)
-			schedule.Snapshot.Schedule = &wire.Schedule{Hourly: 2}
-			r.ask(schedule)
-			r.pass(400 * ms)
-			r.fill(nearlyFull / 2)
-			r.pass(second)
-			r.expect("it is deleted", r.logged("running out of space") > 0, c.deletes)
+			r.n.reclaim.dueNs = math.MaxInt64 // the test takes the steps
+			r.fill(halfFull)
+			c.take(r)
+			r.fill(halfFull)
+			if c.growing {
+				r.edit(1, growing)
+			}
+			nowNs := r.now
+			if c.stalled {
+				nowNs += 60 * second
+			}
+			v, deleted := r.n.vols.of(1), false
+			other := poolView{conf: &membership.Volume{Data: &raid.Volume{ID: 2}}, PoolReport: offering(c.offer, 0)}
+			for range 3 { // the first counts what a deletion would free
+				v.pool.relieve(nowNs, v.Volume, []poolView{other}, func(string) { deleted = true })
+				r.pass(50 * ms)
+			}
+			r.expect("it deletes", deleted, c.deletes)
 		})
 	}
 }

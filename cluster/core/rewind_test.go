@@ -116,6 +116,8 @@ func TestARewindErasesNewerWritesOnlyIfTheyAreOfNoUse(t *testing.T) {
 			want: wire.RewindPlan{Disks: raid.DiskSet{1, 2}}},
 		"a block map cannot mix old and new data": {reports{1: old, 2: old, 3: newer},
 			func(v *membership.Volume) { v.Pool = &membership.Pool{} }, wire.RewindPlan{Disks: raid.DiskSet{1, 2}}},
+		"no disk is lost, but one has lost writes": {reports: reports{1: old, 2: old, 3: newer, 4: broken},
+			want: wire.RewindPlan{Disks: raid.DiskSet{1, 2}}},
 		"there is no old data": {reports: reports{3: newer},
 			want: wire.RewindPlan{Why: "too few of the available disks hold old data"}},
 		"a fork names the disks that have not answered": {reports{3: newer},

@@ -130,11 +130,16 @@ func (r *rig) peers() (out []raid.NodeID) {
 // settle runs turns until the node has had all answers.
 func (r *rig) settle() {
 	for r.take(r.n.Turn(r.now)); len(r.inbox) > 0; r.take(r.n.Turn(r.now)) {
-		inputs := r.inbox
-		r.inbox = nil
-		for _, input := range inputs {
-			input()
-		}
+		r.deliver()
+	}
+}
+
+// deliver gives the node the answers to its last turn.
+func (r *rig) deliver() {
+	inputs := r.inbox
+	r.inbox = nil
+	for _, input := range inputs {
+		input()
 	}
 }
 

@@ -74,6 +74,7 @@ func TestWhenARoomMayDropTheOther(t *testing.T) {
 		r.close(1)
 		r.pass(plan.WinnerPatienceNs)
 		wins("a")(r)
+		r.pass(plan.SuspectNs) // so the other room cannot serve either
 		r.say(2, func(hb *wire.Heartbeat) { hb.Reach = nil })
 	}
 	for name, c := range map[string]struct {

@@ -193,6 +193,7 @@ func TestWhichDisksANodeCountsOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := following(t)
+			r.must(&membership.NodeListeners{Node: 3, Term: 1, NVMe: "10.0.0.3:4420"}) // this node has no target
 			c.event(r)
 			r.expect("usable disks", []raid.DiskID(r.n.reach()), c.usable)
 			r.expect("disks that a takeover awaits", []raid.DiskID(r.n.peers.alive(r.n.disks.open, r.n.State())),
@@ -338,8 +339,9 @@ func TestPeersAreToldOfAMarkHoweverItArrives(t *testing.T) {
 	} {
 		r := following(t)
 		arrive(r)
-		r.must(&membership.Barrier{})
 		r.expect(name, r.receivers(isHistory), nodes{2, 3})
+		r.must(&membership.Barrier{})
+		r.expect(name+", after another command", r.receivers(isHistory), nodes{2, 3})
 	}
 }
 
@@ -355,4 +357,20 @@ func TestALeaderStepsDownOnlyForAVoterThatIsAhead(t *testing.T) {
 		r.n.Peer(r.now, id, &wire.PeerMessage{History: ahead})
 		r.expect(fmt.Sprint("it leads after the history of node ", id), r.n.group.IsLeader(), stays)
 	}
+}
+
+// The state of a halted node is evidence, and an operator chooses between the histories.
+func TestANodeDoesNotYieldToAHaltedPeer(t *testing.T) {
+	r := following(t)
+	theirs := r.n.State().Clone()
+	theirs.Apply(theirs.Applied+2, r.encode(2, &membership.SetAutoDefragment{}))
+	r.must(&membership.Barrier{})
+	h := &wire.History{Own: sideOf(theirs, 2)}
+	h.Divergence = membership.NewDivergence(h.Own, r.n.History().Own)
+	r.from(2, wire.PeerMessage{History: h})
+	r.expect("it halts", r.n.Divergence() != nil, true)
+	r.forget()
+	r.from(3, wire.PeerMessage{History: &wire.History{Own: h.Own}})
+	asks := func(m *wire.PeerMessage) bool { return m.History != nil && m.History.WantsState }
+	r.expect("peers that it asks for their state afterwards", r.receivers(asks), nodes{})
 }

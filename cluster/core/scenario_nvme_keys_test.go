@@ -2,6 +2,7 @@ package core
 
 import (
 	"errors"
+	"net/netip"
 	"testing"
 
 	"clade/cluster/core/nvme"
@@ -44,4 +45,30 @@ func TestAnOldKeyStaysUntilTheHostHasUsedTheNewestOne(t *testing.T) {
 	l.replaceWebKey(2)
 	l.pass(25 * second)
 	l.box(1).path(vol)
+}
+
+func TestARevocationEndsAConnectionWhoseKeyHasExpired(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	p := l.server(1).path(vol)
+	login := membership.NVMeLogin{NQN: webNQN, Key: l.replaceWebKey(2).Reveal()}
+	n := l.box(1).node
+	n.ready.proposeRepeated(&membership.HostKeysExpire{Name: "web",
+		LoginIndex: n.State().Hosts.Named("web").LoginIndex})
+	l.until("the old key expires", func() bool { return len(n.State().Hosts.Named("web").OldKeys) == 0 })
+	p.write(0, 1, nvme.Success)
+	l.must(1, &membership.HostAdd{Name: "web", Replace: true, Revoke: true, NVMe: login})
+	l.pass(ms)
+	write := p.io.send(writeCommand(0, 2))
+	if l.run(100*ms, func() bool { return p.completed(write) }) && p.io.answers[write].Status == nvme.Success {
+		t.Error("the connection has outlived the revocation")
+	}
+}
+
+func TestNewAddressesOfAHostTakeEffectWithoutANewKey(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	login := membership.NVMeLogin{NQN: webNQN, Key: webKey.Reveal(), From: netip.MustParsePrefix("192.0.2.0/24")}
+	l.must(1, &membership.HostAdd{Name: "web", Replace: true, NVMe: login})
+	if _, err := l.box(1).login(vol, webKey); err == nil {
+		t.Error("the host has logged in from an address that is no longer allowed")
+	}
 }

@@ -45,6 +45,10 @@ func TestANewOwnerExecutesNoWriteFromItsPredecessorsTime(t *testing.T) {
 		"a snapshot has skipped that owner": {func(r *rig) { r.release(1) }, func(r *rig) {
 			r.restore(r.takeover(1, 2), &membership.NodeDead{Node: 2, Term: 1})
 		}, false},
+		"it arrived after such a snapshot": {func(r *rig) {
+			r.release(1)
+			r.restore(r.takeover(1, 2), &membership.NodeDead{Node: 2, Term: 1})
+		}, func(*rig) {}, true},
 		"a snapshot has skipped that owner and its end": {func(r *rig) { r.release(1) }, func(r *rig) {
 			r.restore(r.takeover(1, 2), &membership.NodeDead{Node: 2, Term: 1},
 				&membership.Takeover{Vol: 1, Epoch: 2, Next: 3, Node: 1, Term: 2})
@@ -262,4 +266,42 @@ func TestATakeoverRecordsThatDisksHaveLostWrites(t *testing.T) {
 	r.expect("the volume is active", r.volume(1).Data.Active, false)
 	r.expect("the floor is above the images", r.n.State().Floor(1).Seq > 1, true)
 	r.expect("proposals", len(proposals[*membership.RaiseFloors](r)), 1)
+}
+
+func TestRowsThatAScrubFindsLostAreRecorded(t *testing.T) {
+	r := servedBy(t, 1)
+	r.fill(32)
+	r.from(2, wire.PeerMessage{ReleaseVolume: &wire.ReleaseVolume{Vol: 1, Epoch: 1}})
+	r.pass(100 * ms)
+	r.serveAt(1, 1) // with an empty cache, which cannot supply the blocks
+	for _, d := range r.disks {
+		d.ApplyAll(0)
+		for block := range 8 {
+			d.Spoil(block)
+		}
+	}
+	r.ask(wire.AdminRequest{Kind: "scrub", Vol: 1})
+	r.pass(second)
+	r.expect("rows are lost", r.volume(1).Data.LostRows > 0, true)
+}
+
+func TestAnOwnerAnnouncesItsVolumeWhenThePathsMayHaveChanged(t *testing.T) {
+	for name, c := range map[string]struct {
+		event     func(*rig)
+		announces bool
+	}{
+		"another node has a new term": {func(r *rig) { r.restartPeer(3) }, true},
+		"another node has died":       {func(r *rig) { r.endTerms(3) }, false},
+		"the carrier is back": {func(r *rig) {
+			r.n.PathState(r.now, 0, false, true)
+			r.n.PathState(r.now, 0, true, true)
+			r.settle()
+		}, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := servedBy(t, 1)
+			c.event(r)
+			r.expect("it announces", len(r.out.Frames) > 0, c.announces)
+		})
+	}
 }
