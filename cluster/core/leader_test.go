@@ -317,3 +317,34 @@ func TestTheDriverIsToldWhenTheNextTickIsDue(t *testing.T) {
 		})
 	}
 }
+
+func TestANodeStandsImmediatelyWhenTheCandidateBeforeItDies(t *testing.T) {
+	r := newRig(t, withLearners(t, 1, 2, 3, 4, 5), asNode(3))
+	r.disconnect(2, true)
+	r.expect("candidacies while node 1 runs", r.candidacies(4), 0)
+	r.disconnect(1, true)
+	r.expect("candidacies afterwards", r.candidacies(4), 1)
+}
+
+func TestTwoRevocationsAreIndependent(t *testing.T) {
+	r := newRig(t, withLearners(t, 1, 2, 3, 4, 5))
+	r.elect()
+	r.silence(4, 5)
+	r.pass(second)
+	for _, voter := range (nodes{2, 3}) {
+		r.agreeToRevoke(voter, 4)
+		r.agreeToRevoke(voter, 5)
+	}
+	r.expect("a term is held", r.n.State().Node(4).Held || r.n.State().Node(5).Held, false)
+}
+
+// Voters without a term send no heartbeats, as after a restart of the whole cluster.
+func TestAVotersRefusalIsASignOfLife(t *testing.T) {
+	r := leading(t, 0)
+	r.silence(3)
+	r.says[2] = func(hb *wire.Heartbeat) { hb.Term = 0 }
+	r.pass(second)
+	r.expect("durable revocations while no voter is heard", len(r.out.Meta), 0)
+	r.from(2, wire.PeerMessage{RevokeReply: &lease.RevokeReply{From: 2, Node: 3, Term: 1, RemainingNs: ms}})
+	r.expect("durable revocations afterwards", len(r.out.Meta), 1)
+}

@@ -190,9 +190,10 @@ func TestOnlyNodesWithAClockAreCompared(t *testing.T) {
 	ahead := func() []int64 { h := r.n.View(r.now).Heard; return []int64{h[1].AheadMs, h[2].AheadMs} }
 	offset := func() int64 { return r.n.ClusterTimeMs(r.now) - wallMs - (r.now-second)/ms }
 	r.say(2, showing(0))
+	r.pass(clockLookNs)
 	r.expect("the time before this node has a clock", r.n.ClusterTimeMs(r.now), 0)
 	r.expect("offsets before this node has a clock", ahead(), "[0 0]")
-	r.setWall()
+	r.n.Machine().WallNs = wallMs*ms - second
 	r.say(2, showing(5000))
 	r.expect("offsets", ahead(), "[5000 0]")
 	r.expect("the correction for a small difference", offset(), 0)

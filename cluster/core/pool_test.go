@@ -81,6 +81,7 @@ func TestAnOperatorsGrowthThatHangsGivesWayOnlyToAnUrgentPart(t *testing.T) {
 		"the pool has enough space": {0, 100, 0},
 		"the pool can wait":         {halfFull, 100, 0},
 		"the pool cannot wait":      {urgent, 100, 1},
+		"the disks are full":        {urgent, 0, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := smallPool(t)
@@ -144,10 +145,10 @@ func (r *rig) takeRecoveryPoint() {
 func TestWhenAFullVolumeDeletesItsOwnSnapshots(t *testing.T) {
 	scheduled, point := (*rig).takeScheduledSnapshot, (*rig).takeRecoveryPoint
 	for name, c := range map[string]struct {
-		take             func(*rig)
-		offer            wire.ReclaimStep
-		stalled, growing bool
-		deletes          bool
+		take                    func(*rig)
+		offer                   wire.ReclaimStep
+		stalled, growing, frees bool
+		deletes                 bool
 	}{
 		"a snapshot, before that of another volume": {take: scheduled, offer: wire.ReclaimSnapshot, deletes: true},
 		"no snapshot while space is unused":         {take: scheduled, offer: wire.ReclaimUnused},
@@ -157,6 +158,7 @@ func TestWhenAFullVolumeDeletesItsOwnSnapshots(t *testing.T) {
 		"no point while others have snapshots": {take: point, offer: wire.ReclaimSnapshot},
 		"a point, if they take too long": {take: point, offer: wire.ReclaimSnapshot, stalled: true,
 			deletes: true},
+		"no point while a deletion frees space":    {take: point, frees: true},
 		"no point while a growth waits for a disk": {take: point, growing: true},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -175,6 +177,9 @@ func TestWhenAFullVolumeDeletesItsOwnSnapshots(t *testing.T) {
 			v, deleted := r.n.vols.of(1), false
 			other := poolView{conf: &membership.Volume{Data: &raid.Volume{ID: 2}}, PoolReport: offering(c.offer, 0)}
 			for range 3 { // the first counts what a deletion would free
+				if c.frees {
+					v.Space = &wire.PoolReport{Relieves: true}
+				}
 				v.pool.relieve(nowNs, v.Volume, []poolView{other}, func(string) { deleted = true })
 				r.pass(50 * ms)
 			}
@@ -191,4 +196,30 @@ func TestARequestAboutSnapshotsIsExecutedSoonAfterATakeover(t *testing.T) {
 	r.resume()
 	r.pass(100 * ms)
 	r.expectReply(call, succeeds)
+}
+
+// Volume 1 has an unused part, and volume 3 is short of space.
+func TestAVolumeReleasesSpaceOnlyWhenItIsItsTurn(t *testing.T) {
+	for name, c := range map[string]struct {
+		other    wire.Offer
+		releases bool
+	}{
+		"another volume has only snapshots": {wire.Offer{Step: wire.ReclaimSnapshot}, true},
+		"another volume comes first":        {wire.Offer{Step: wire.ReclaimUnused, OldestMs: -1}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := smallPool(t)
+			r.freeSpace(100)
+			r.must(&membership.GrowPool{Vol: 1, Ver: r.volume(1).Data.Ver, MiB: 8, Works: raid.DiskSet{1, 2, 3}})
+			r.makeAllShards()
+			r.pass(200 * ms)
+			r.serveAt(r.create(thinly), 3)
+			r.serveAt(r.create(thinly), 3)
+			r.freeSpace(0)
+			r.says[3] = reporting(wire.VolumeReport{Vol: 2, Pool: &wire.PoolReport{Parts: 1, Offer: c.other}},
+				wire.VolumeReport{Vol: 3, Pool: &wire.PoolReport{Parts: 1, Short: true}})
+			r.pass(500 * ms)
+			r.expect("it releases the part", len(proposals[*membership.ShrinkPool](r)) > 0, c.releases)
+		})
+	}
 }

@@ -209,6 +209,7 @@ func TestAnOwnerDropsADiskImmediatelyWhenItIsKnownToBeGone(t *testing.T) {
 	}{
 		"a local disk is closed":           {func(r *rig) { r.close(1) }, raid.DiskSet{2, 3}},
 		"its node's term has ended":        {func(r *rig) { r.endTerms(3) }, raid.DiskSet{1, 2}},
+		"a snapshot moves no disk":         {func(r *rig) { r.restore(&membership.Barrier{}) }, raid.DiskSet{1, 2, 3}},
 		"a local disk only had its number": {func(r *rig) { r.close(2) }, raid.DiskSet{1, 2, 3}},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -141,3 +141,16 @@ func TestAutomaticShelvesAreSoughtRarely(t *testing.T) {
 	r.pass(4 * shelfStepNs)
 	r.expect("searches", len(proposals[*membership.ShelfSeek](r)), 1)
 }
+
+// Frames of the node's own machine say nothing about the cable.
+func TestOnlyAnotherMachinesRequestShowsThatHostsReachAPath(t *testing.T) {
+	r := servedBy(t, 1)
+	heard := func(from aoe.MAC) bool {
+		header := aoe.Header{Dst: aoe.Broadcast, Src: from, Shelf: r.n.State().Shelf, Slot: 1}
+		r.receive(0, aoe.AppendConfigRequest(nil, header, aoe.ConfigRead, nil))
+		r.pass(50 * ms)
+		return r.lastHeartbeat(2).Paths[0].InitiatorAge >= 0
+	}
+	r.expect("its own machine", heard(r.n.opt.PathMACs[0]), false)
+	r.expect("another machine", heard(alienMAC), true)
+}

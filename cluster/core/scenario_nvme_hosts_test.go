@@ -1,11 +1,13 @@
 package core
 
 import (
+	"net/netip"
 	"slices"
 	"strings"
 	"testing"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -109,5 +111,24 @@ func TestASnapshotOfControllersNeverChanges(t *testing.T) {
 	set.apply(wire.Controllers{1: nil})
 	if len(before) != 1 || len(set.snapshot()) != 0 {
 		t.Errorf("before %v, after %v", before, set.snapshot())
+	}
+}
+
+func TestAVolumeThatAHostHasLostIsNoLongerOfferedToIt(t *testing.T) {
+	for name, lose := range map[string]func(*lab, raid.VolumeID){
+		"detached": func(l *lab, vol raid.VolumeID) { l.must(1, detach(vol, "web")) },
+		"deleted":  func(l *lab, vol raid.VolumeID) { l.operate(1, wire.AdminRequest{Kind: "delete", Vol: vol}) },
+	} {
+		l, vol, _ := nvmeLab(t)
+		s := l.box(2).node.State()
+		connect := nvme.Connect{Depth: nvme.AdminQueueDepth, KeepAliveMs: 60_000, Controller: nvme.AnyController,
+			Host: webNQN, Subsystem: target.NQNOf(s, s.Volume(vol), s.Volume(vol).Access.Hosts.Named("web"))}
+		admitted := func() bool {
+			_, err := nvme.Login(l.box(2).dial(netip.IPv6Loopback()).exchange, connect, webKey)
+			return err == nil
+		}
+		expectSame(t, "admitted at first", admitted(), true)
+		lose(l, vol)
+		expectSame(t, "admitted when it is "+name, admitted(), false)
 	}
 }

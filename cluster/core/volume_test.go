@@ -305,3 +305,29 @@ func TestAnOwnerAnnouncesItsVolumeWhenThePathsMayHaveChanged(t *testing.T) {
 		})
 	}
 }
+
+func TestAHandoffLetsAStoppedVolumeStartAgainOnTheSameNode(t *testing.T) {
+	r := servedBy(t, 1)
+	v := r.n.vols.of(1)
+	v.Wake()
+	rule.WithoutAssertions(func() { v.Owner.Guard().Require(false, "planted") })
+	r.settle()
+	r.must(&membership.Handoff{Vol: 1, Epoch: 1, Target: 2})
+	r.pass(100 * ms)
+	r.release(1)
+	r.serveAt(1, 1)
+	r.write()
+	r.expect("writes", r.n.Stats().Writes, 1)
+}
+
+// A recovery needs the lists, and the volume may never be written to again.
+func TestAnIdleVolumeStoresItsInSyncListAfterTheUpgrade(t *testing.T) {
+	r := newRig(t, statetest.New(t, int(membership.CapRecovery)-1, 3, 1))
+	r.serveAt(r.create(), 1)
+	r.pass(3 * second)
+	r.n.State().FeatureLevel++
+	r.commit(2, &membership.NodeDead{Node: 2})
+	r.pass(50 * ms)
+	fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
+	r.expect("the disk has a list", r.serve(fence).Report.InSyncList != nil, true)
+}
