@@ -220,15 +220,21 @@ func (w *mender) load(l *loader, place uint64) (b *block, ok bool) {
 	return b, b != nil || w.unreadable[place]
 }
 
+// replaceable reports whether lost entries may replace a block of the live tree. A snapshot's leaf
+// stays, because deleting an older snapshot would then free blocks that its other descendants use
+// (MEND_SHARED). So does a leaf of a copy: its lost row is what makes a replica ask for the data
+// again.
+func (m *Map) replaceable(item mendItem) bool {
+	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
+	return item.depth == m.shape.levels-1 && !isCopy && m.ownsMap(item.e, item.depth, item.l)
+}
+
 // replaceUnreadable returns a leaf of lost entries in place of an unreadable block of the live
-// tree, or nil if the block has to stay. A snapshot's leaf stays, because deleting an older
-// snapshot would then free blocks that its other descendants use (MEND_SHARED). So does a leaf of a
-// copy: its lost row is what makes a replica ask for the data again.
+// tree, or nil if the block has to stay.
 func (m *Map) replaceUnreadable(item mendItem) *block {
 	end := min(m.shape.end(item.depth, item.l), m.cfg.Blocks)
 	blocks := end - min(item.l, end)
-	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
-	if item.depth < m.shape.levels-1 || isCopy || !m.ownsMap(item.e, item.depth, item.l) {
+	if !m.replaceable(item) {
 		m.Snapshots.mender.lost += blocks
 		return nil
 	}
@@ -246,6 +252,9 @@ func (m *Map) replaceUnreadable(item mendItem) *block {
 // its position. It returns false if a block has to be read first.
 func (m *Map) revertEntry(item *mendItem) bool {
 	k := &m.Snapshots
+	if k.lacks(m.head.parent) && m.treatAsUnreadable(*item) { // the table is unreadable
+		return true
+	}
 	older := entry(0)
 	for gen := m.head.parent; gen != 0 && k.slot(gen) >= 0; gen = k.table[k.slot(gen)].Parent {
 		if gen == m.head.deleting {
@@ -253,8 +262,11 @@ func (m *Map) revertEntry(item *mendItem) bool {
 		}
 		path, ok := m.walk(k.table[k.slot(gen)].root, item.l)
 		if !ok {
-			item.live = !m.loader.unreadable()
-			return !item.live
+			if !m.loader.unreadable() {
+				return false
+			}
+			item.live = m.treatAsUnreadable(*item)
+			return true
 		}
 		if path[item.depth] != item.e {
 			older = path[item.depth]
@@ -271,6 +283,18 @@ func (m *Map) revertEntry(item *mendItem) bool {
 		return !item.live
 	}
 	item.e, item.live = older, false
+	return true
+}
+
+// treatAsUnreadable makes the next visit replace a leaf that was never stored, and reports whether
+// it will. Without its older version, the leaf would return zeros for old data (MEND_UNKNOWN).
+func (m *Map) treatAsUnreadable(item mendItem) bool {
+	w := &m.Snapshots.mender
+	place, _ := item.e.place()
+	if w.unreadable[place] || !m.replaceable(item) {
+		return false
+	}
+	w.unreadable[place] = true
 	return true
 }
 

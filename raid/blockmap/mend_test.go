@@ -81,6 +81,26 @@ func init() {
 		}
 		return why + s.counts(leafBlocks-4) + s.has(0, 1)
 	}
+	// The live leaf was never stored, and the snapshot's version of it cannot be found.
+	stories["MEND_UNKNOWN"] = func(t testing.TB) string {
+		for _, unreadable := range []string{"table", "leaf"} {
+			s := newStraight(t, thin)
+			s.mustWrite(0, filled(1))
+			places := map[string]uint64{"table": thin.Home + 1, "leaf": s.pathTo(0)[levelsMax-1]}
+			s.create("a")
+			s.mustWrite(1, filled(2))
+			s.owner.lost = map[uint64]bool{places[unreadable]: true}
+			s.salvage(map[uint64][]byte{s.pathTo(0)[levelsMax-1]: filled(0)})
+			if !s.unreadable(0) {
+				return "a lost block is readable without the snapshot's " + unreadable
+			}
+			s.owner.lost = nil
+			if why := s.counts(leafBlocks); why != "" {
+				return why
+			}
+		}
+		return ""
+	}
 	// The live volume was rolled back to b, and c still uses the block that a has written.
 	stories["MEND_SHARED"] = func(t testing.TB) string {
 		s := newStraight(t, thin)
