@@ -3,6 +3,7 @@ package store
 import (
 	"bytes"
 	"errors"
+	"strings"
 	"testing"
 
 	"clade/raid"
@@ -161,5 +162,50 @@ func TestWhichLongWritesOutdateAReadInFlight(t *testing.T) {
 		if discarded := a.got(read.io.Off, pageBytes) == nil; discarded != c.want {
 			t.Errorf("%s: its data is discarded: %t", name, discarded)
 		}
+	}
+}
+
+func TestAFullCheckpointAreaTakesNothingMore(t *testing.T) {
+	for name, c := range map[string]struct {
+		format   uint32
+		says     string
+		converts bool
+	}{
+		"the first format":  {FormatFirst, "checkpoint area is full", false},
+		"the second format": {FormatBlank, "earlier release", true},
+		"the newest format": {FormatLong, "too fragmented", true},
+	} {
+		_, dev := twoCheckpoints(t)
+		d := MustOpen(t, dev, Config{Format: c.format})
+		// Empty shards fill the image without any chunks.
+		v, left := d.vols.find(7), d.super.imageBytes-d.space.stateBytes(0, 0)
+		v.shards = append(v.shards, make([]shard, left/shardStateBytes-1)...)
+		if _, err := d.space.allot(8, []raid.ShardRef{{Regions: 1}}); err == nil {
+			t.Errorf("%s: another volume fits", name)
+		}
+		v.shards = append(v.shards, shard{})
+		if d.super.imageBytes-d.space.stateBytes(0, 0) >= pieceStateBytes {
+			v.shards[1].pieces = make([]piece, 2)
+		}
+		d.long.pieces = 0
+		says := d.Usage().Twice
+		if done, err := d.Convert(FormatLong); !strings.Contains(says, c.says) || err != nil || done != c.converts {
+			t.Errorf("%s: %q; converted: %t, %v", name, says, done, err)
+		}
+	}
+}
+
+func TestAnAppendixLeavesOutWhatDoesNotFit(t *testing.T) {
+	d, _ := twoCheckpoints(t)
+	d.saved.cut(d.jrn.head)
+	if got := d.saved.appendix(0, pageBytes+8); got != nil {
+		t.Errorf("%d bytes in a space of 8", len(got))
+	}
+	acks := d.saved.appendix(0, 2*pageBytes)
+	acks[4] = 99 // an unknown kind of entry
+	v := d.vols.find(7)
+	v.peerAcks = peerAcks{}
+	if d.adoptAppendix(acks); v.peerAcks.list != nil {
+		t.Errorf("a malformed appendix brings %v", v.peerAcks.list)
 	}
 }

@@ -52,3 +52,17 @@ func TestTheOverlayMatchesAModel(t *testing.T) {
 		}
 	}
 }
+
+func TestOverwritingABlockAllocatesNothing(t *testing.T) {
+	var o overlay
+	first, second := image{rec: &record{}}, image{rec: &record{}}
+	allocations := testing.AllocsPerRun(10, func() {
+		o.add(blockID{}, first)
+		o.add(blockID{}, second)
+		o.drop(blockID{}, func(im image) bool { return im == first })
+		o.drop(blockID{}, func(im image) bool { return im == second })
+	})
+	if allocations > 0 {
+		t.Errorf("%v allocations", allocations)
+	}
+}

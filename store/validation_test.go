@@ -324,3 +324,33 @@ func TestACheckFindsShardsThatClaimTheWrongChunks(t *testing.T) {
 		}
 	}
 }
+
+// S20: a torn long write would count as acknowledged.
+func TestOnlyItsSuccessorProvesThatAGroupWasDurable(t *testing.T) {
+	for name, change := range map[string]func(j *journal, dev *flawedDevice, next *position){
+		"the successor":      func(*journal, *flawedDevice, *position) {},
+		"another group":      func(_ *journal, _ *flawedDevice, next *position) { next.lsn++ },
+		"another history":    func(_ *journal, _ *flawedDevice, next *position) { next.chain++ },
+		"of an earlier life": func(j *journal, _ *flawedDevice, _ *position) { j.incarnation++ },
+		"a corrupt header":   func(_ *journal, dev *flawedDevice, _ *position) { dev.b[100]++ },
+	} {
+		j, dev := journalWith(t, someGroup())
+		next := position{lsn: 5}
+		if change(j, dev, &next); j.begins(next) != (name == "the successor") {
+			t.Errorf("%s proves it: %t", name, j.begins(next))
+		}
+	}
+}
+
+func TestALayoutWithoutGapsHasNoMirrors(t *testing.T) {
+	s, dev := headOnly(t)
+	s.regions = 0
+	s.journalBytes += uint64(s.dataOffset(0) - s.pagesOffset())
+	s.deviceBytes = uint64(s.dataOffset(0))
+	if err := s.writeMirror(dev, nil); err != nil || dev.writes > 0 || s.mirrorPlaces() != nil {
+		t.Errorf("%d writes at %v: %v", dev.writes, s.mirrorPlaces(), err)
+	}
+	if same, err := (&Disk{super: s, dev: dev}).IsOn(dev); same || err != nil || dev.writes > 0 {
+		t.Errorf("%d marks are written: %v", dev.writes, err)
+	}
+}

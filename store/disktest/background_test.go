@@ -2,6 +2,7 @@ package disktest
 
 import (
 	"errors"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -50,9 +51,14 @@ func TestADiskThatWaitsForItsJournalIsNotIdle(t *testing.T) {
 		r.now += 1e9
 		r.background()
 	}
-	r.disk.EndSync(job, job.Run())
-	if applied := r.disk.Status().Applied; applied > 0 || r.disk.SyncWanted() {
-		t.Errorf("%d records were applied, or an empty group is wanted", applied)
+	if r.finishAfter(job, 100*time.Millisecond); r.disk.SyncWanted() {
+		t.Error("an empty group is wanted")
+	}
+	if r.nextJob() != nil {
+		t.Error("it is idle although its write has just ended")
+	}
+	if applied := r.disk.Status().Applied; applied > 0 {
+		t.Errorf("%d records were applied", applied)
 	}
 }
 
@@ -302,4 +308,88 @@ func TestADiskKnowsItsOwnDevice(t *testing.T) {
 	if err := r.disk.Answers(); !errors.Is(err, store.ErrForeign) {
 		t.Errorf("another disk is in its place: %v", err)
 	}
+}
+
+// Beginning a checkpoint, and assigning its pages, each go through all chunks of the disk.
+func TestANonBlockingHolderLeavesOnlyCheckpointsOfLargeDisks(t *testing.T) {
+	for name, c := range map[string]struct {
+		size                     int64
+		checkpoint, memory, left bool
+	}{
+		"a group of a large disk":      {20 << 30, false, false, false},
+		"a checkpoint of a large disk": {20 << 30, true, false, true},
+		"a checkpoint of a small disk": {testBytes, true, false, false},
+		"a checkpoint in memory":       {testBytes, true, true, false},
+	} {
+		dev := New(c.size, 1)
+		dev.Memory = c.memory
+		r := rigWith(t, dev, store.Config{})
+		if c.checkpoint {
+			r.disk.SetHardDisk(true)
+			r.disk.SetHardDisk(false)
+		}
+		for i := range 2 { // only the first group begins the checkpoint
+			left := c.left && i == 0
+			r.disk.Hurry(true)
+			if r.post(r.prepare(1, 5, 1)); r.disk.SyncWanted() == left || r.disk.Left() != left {
+				t.Errorf("%s: group %d is left: %t", name, i, r.disk.Left())
+			}
+			r.disk.Hurry(!left)
+			job := r.disk.BeginSync()
+			r.disk.Hurry(true)
+			out := r.disk.EndSync(job, job.Run())
+			if (len(out) == 0) != left || (i == 0 && r.disk.Left() != (c.checkpoint && !c.memory)) {
+				t.Errorf("%s: group %d brings %d replies; work is left: %t", name, i, len(out), r.disk.Left())
+			}
+			r.disk.Hurry(false)
+			r.disk.Step(r.now, nil)
+			if r.disk.SyncWanted() {
+				r.disk.BeginSync() // a flush, which takes its time
+			}
+		}
+	}
+}
+
+// Each sync of a hard disk holds up the journal for a seek for each page.
+func TestAHardDiskWritesACheckpointInSortedSteps(t *testing.T) {
+	dev := &orderedDevice{Device: New(8<<30, 1)}
+	r := rigWith(t, dev, store.Config{Format: store.FormatBlank, HardDisk: true})
+	r.all(shardsOf(extents(1, 8000)...))
+	r.rest()
+	for region := uint32(40); region > 0; region-- {
+		r.all(fillIn(otherExtent, partOf(1, 5, (region-1)*200)))
+	}
+	dev.pages, dev.chunks = r.areas().Pages, nil
+	r.disk.SetHardDisk(false)
+	r.disk.SetHardDisk(true)
+	group := func() {
+		r.post(r.prepare(1, 5, 1))
+		r.finishAfter(r.disk.BeginSync(), 0)
+	}
+	group()
+	step := len(dev.chunks)
+	group() // while the sync is wanted
+	flush := r.disk.BeginSync()
+	group() // while it runs
+	if step == 0 || step >= 80 || len(dev.chunks) != step {
+		t.Fatalf("%d pages in the first step, %d before its sync has ended", step, len(dev.chunks))
+	}
+	r.finishAfter(flush, 0)
+	if r.sync(); len(dev.chunks) != 80 || !slices.IsSorted(dev.chunks) {
+		t.Errorf("it writes the pages of the chunks %v", dev.chunks)
+	}
+}
+
+// orderedDevice records the chunks whose checksum pages are written.
+type orderedDevice struct {
+	*Device
+	pages  store.Area
+	chunks []int64
+}
+
+func (d *orderedDevice) WriteAt(p []byte, off int64) (int, error) {
+	if at := off - d.pages.Offset; at >= 0 && at < d.pages.Bytes {
+		d.chunks = append(d.chunks, at/8192)
+	}
+	return d.Device.WriteAt(p, off)
 }

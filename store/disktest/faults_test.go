@@ -39,6 +39,8 @@ func (d *flakyDevice) WriteThrough(p []byte, off int64) (int, error) {
 	return d.Device.WriteThrough(p, off)
 }
 
+func (d *flakyDevice) Prewrite(int64, int64) error { return d.Sync() }
+
 func (d *flakyDevice) Sync() error {
 	if d.fails() {
 		return errFlaky
@@ -83,7 +85,6 @@ func (r *flakyRig) idle() {
 		r.now += 3e9
 		_, err := r.disk.Background(r.now)
 		r.expectFailure(err)
-		r.disk.Seal()
 		r.sync()
 	}
 }
@@ -136,6 +137,19 @@ var flakyStories = map[string]struct {
 		r.writeUntilCheckpoint()
 		r.upgrade()
 	}},
+	"a conversion at the end of a checkpoint": {store.Config{}, false, func(r *flakyRig) {
+		r.writeUntilCheckpoint()
+		job := r.disk.BeginSync()
+		r.disk.EndSync(job, job.Run())
+		r.upgrade()
+	}},
+	"copying a hard disk's oldest record": {store.Config{HardDisk: true}, false, func(r *flakyRig) {
+		r.send(r.prepare(2, 0, 1))
+		for range 3 {
+			r.send(&raid.ReqPrepare{Rec: blankRecord(r.rig, 256, 180), Commit: r.prev[1]})
+		}
+		r.idle()
+	}},
 	"new shards": {store.Config{}, false, func(r *flakyRig) {
 		r.send(shardsOf(otherExtent))
 		r.send(&raid.ReqMake{Shards: []raid.ShardRef{otherGeneration}})
@@ -158,6 +172,7 @@ var flakyStories = map[string]struct {
 	}},
 	"a shard that needs the chunk of a long write": {longFormat, false, func(r *flakyRig) {
 		r.send(r.prepare(1, 256, 8))
+		r.writeUntilCheckpoint()
 		status := r.disk.Status()
 		r.send(shardsOf(raid.ShardRef{Extent: 1, Gen: 1, Regions: uint32(status.Regions - status.RegionsUsed)}))
 	}},
@@ -199,6 +214,7 @@ func TestNoFailedWriteGoesUnnoticed(t *testing.T) {
 					return
 				}
 				r.upgrade()
+				r.disk.Seal()
 				r.idle()
 				r.send(r.prepare(1, 0, 1))
 				if job := r.disk.BeginSync(); job.Run() != nil || r.flaky.left < 0 {
@@ -241,6 +257,10 @@ func TestToolsReportEveryFailedWrite(t *testing.T) {
 		}},
 		"wipe": {backupTable, func(dev *flakyDevice) error { return store.Wipe(dev) }},
 		"open": {backupTable, func(dev *flakyDevice) error { return store.SetIdentity(dev, ID) }},
+		"replay": {func(dev *Device) {
+			_ = store.Wipe(dev)
+			rigWith(t, dev, store.Config{}).committed(1, 5, 1)
+		}, func(dev *flakyDevice) error { return store.SetIdentity(dev, ID) }},
 		"repair": {func(dev *Device) { dev.Erase(0, 8192) }, func(dev *flakyDevice) error {
 			repair, err := store.FindRemains(dev).Plan(dev, ID)
 			if err != nil {

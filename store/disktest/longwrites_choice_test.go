@@ -3,10 +3,12 @@ package disktest
 import (
 	"bytes"
 	"cmp"
+	"slices"
 	"testing"
 
 	"clade/raid"
 	"clade/store"
+	"clade/store/device"
 )
 
 // blockRun is a run of neighbouring blocks. The defaults are volume 1 and its first shard.
@@ -74,6 +76,7 @@ var longWriteChoices = map[string]struct {
 	"halves in two extents":  {nil, []blockRun{runOf(0, 16), {16, 16, 1, otherExtent, false, true}}, 32},
 	"two generations":        {nil, []blockRun{runOf(0, 16), {16, 16, 1, otherGeneration, false, true}}, 32},
 	"a lost block after it":  {nil, []blockRun{runOf(0, 32), {first: 32, count: 1, lost: true, sameRecord: true}}, 1},
+	"a block before it":      {nil, []blockRun{runOf(0, 1), {first: 9, count: 32, sameRecord: true}}, 1},
 	"lost blocks":            {nil, []blockRun{{count: 32, lost: true}}, 32},
 	"overlapping records":    {nil, []blockRun{runOf(0, 40), runOf(8, 8), runOf(100, 40)}, 88},
 	"the same place again":   {[]blockRun{runOf(0, 32)}, []blockRun{runOf(0, 32)}, 0},
@@ -129,9 +132,11 @@ func TestWhenALongRunGoesThroughTheJournal(t *testing.T) {
 			r.all(shardsOf(raid.ShardRef{Extent: 1, Gen: 1, Regions: uint32(r.disk.Status().Regions - 4)}))
 		},
 		"among scattered writes": func(r *rig, _ *Device) {
-			for no := range uint32(20) {
-				r.post(r.prepare(1, 600+2*no, 1))
+			q := r.prepare(1, 600, 20)
+			for i := range q.Rec.Blocks {
+				q.Rec.Blocks[i].No += uint32(i)
 			}
+			r.post(q)
 		},
 		"while a checkpoint is overdue": func(r *rig, _ *Device) {
 			r.create(2)
@@ -172,5 +177,125 @@ func TestOnlyAShardThatNeedsThemReclaimsTheChunksOfLongWrites(t *testing.T) {
 		}
 		r.crash(dev)
 		r.expect(1, 1, 7, 1)
+	}
+}
+
+func TestWhenARegionMovesToItsLongWrites(t *testing.T) {
+	all := runOf(0, whole)
+	for name, c := range map[string]struct {
+		runs  []blockRun // one group each
+		then  func(r *rig)
+		moved uint64
+		want  map[uint32]raid.Seq
+	}{
+		"half of it": {[]blockRun{runOf(0, 128)}, nil, 0, map[uint32]raid.Seq{0: 1, 128: 0}},
+		"completed in the journal": {[]blockRun{runOf(2, whole-2), runOf(0, 1), runOf(1, 1)}, nil, 1,
+			map[uint32]raid.Seq{0: 2, 1: 3, 2: 1}},
+		"overwritten in the journal": {[]blockRun{all, runOf(9, 1)}, nil, 1, map[uint32]raid.Seq{8: 1, 9: 2}},
+		"partly in an abandoned chunk": {[]blockRun{runOf(0, 128), runOf(0, 4), runOf(128, 128)}, nil, 1,
+			map[uint32]raid.Seq{0: 2, 4: 1, 128: 3}},
+		"beside writes to other regions": {[]blockRun{all, runOf(whole, 1), {count: 1, vol: 2}}, nil, 1,
+			map[uint32]raid.Seq{0: 1, whole: 2}},
+		"the shard's last region": {[]blockRun{runOf(3*whole, whole)}, nil, 1, map[uint32]raid.Seq{3 * whole: 1}},
+		"with a lost block":       {[]blockRun{all, {first: 9, count: 1, lost: true}}, nil, 0, map[uint32]raid.Seq{8: 1}},
+		"with an uncommitted write": {[]blockRun{all}, func(r *rig) { r.all(r.prepare(1, 9, 1)) }, 0,
+			map[uint32]raid.Seq{8: 1, 9: 2}},
+		"after a repair": {[]blockRun{all}, func(r *rig) { r.all(fillOf(1, 7, 7, 0, 9, 1)) }, 0,
+			map[uint32]raid.Seq{8: 1, 9: 7}},
+		"during a resync": {[]blockRun{all}, func(r *rig) { r.held(1) }, 0, map[uint32]raid.Seq{8: 1}},
+		"in a deleted shard": {[]blockRun{{count: whole, shard: otherExtent}}, func(r *rig) { r.all(shardsOf()) }, 0,
+			map[uint32]raid.Seq{0: 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			dev := New(26<<20, 1)
+			r := rigWith(t, dev, longFormat)
+			r.create(2)
+			r.all(shardsOf(otherExtent))
+			for _, run := range c.runs {
+				r.group(run)
+			}
+			r.all(&raid.ReqCommit{Commit: r.prev[1]})
+			r.all(&raid.ReqCommit{Envelope: raid.Envelope{Vol: 2}, Commit: r.prev[2]})
+			if c.then != nil {
+				c.then(r)
+			}
+			r.apply()
+			r.moved(c.moved)
+			r.rest()
+			r.crash(dev)
+			r.expect(2, 9, 0, r.prev[2])
+			for no, seq := range c.want {
+				r.expect(1, 9, no, seq)
+			}
+		})
+	}
+}
+
+func TestAStreamIsNotCopiedAndCausesCheckpoints(t *testing.T) {
+	dev := memory()
+	r := rigWith(t, dev, longFormat)
+	before := r.disk.Status().Checkpoints
+	for region := range uint32(3) {
+		r.committed(1, region*whole+128, 128)
+		r.committed(1, region*whole, 128)
+		writes := dev.Ops()
+		if r.apply(); dev.Ops() > writes {
+			t.Errorf("region %d takes %d more writes", region, dev.Ops()-writes)
+		}
+	}
+	if r.moved(3); r.disk.Status().Checkpoints != before+1 {
+		t.Errorf("%d checkpoints bound what a recovery reads", r.disk.Status().Checkpoints-before)
+	}
+}
+
+// startingDevice writes a group and its long writes asynchronously, if it is willing to.
+type startingDevice struct {
+	*Device
+	willing bool
+	writes  []device.Write
+}
+
+func (d *startingDevice) StartThrough([]byte, int64, int) bool { return false }
+
+func (d *startingDevice) StartTogether(writes []device.Write, _ int) bool {
+	d.writes = writes
+	return d.willing
+}
+
+func (d *startingDevice) EndThrough(bool) (int, error) {
+	for _, w := range d.writes {
+		if w.Pieces != nil {
+			w.Bytes = slices.Concat(w.Pieces...)
+		}
+		_, _ = d.WriteThrough(w.Bytes, w.Off)
+	}
+	return len(d.writes[len(d.writes)-1].Bytes), nil
+}
+
+func TestAGroupIsStartedOnlyTogetherWithItsLongWrites(t *testing.T) {
+	for name, c := range map[string]struct {
+		blocks                   uint32
+		able, willing, isStarted bool
+	}{
+		"the device starts both": {8, true, true, true},
+		"it declines":            {8, true, false, false},
+		"it declines a group":    {1, true, true, false},
+		"it cannot start both":   {8, false, false, false},
+		"it cannot start any":    {1, false, false, false},
+	} {
+		medium := memory()
+		var dev device.Device = medium
+		if c.able {
+			dev = &startingDevice{Device: medium, willing: c.willing}
+		}
+		r := rigWith(t, dev, longFormat)
+		r.post(r.prepare(1, 0, c.blocks))
+		job := r.disk.BeginSync()
+		if job.Quick() || job.Start(0) != c.isStarted {
+			t.Errorf("%s: the job is quick, or started: %t", name, !c.isStarted)
+		}
+		r.disk.EndSync(job, job.Run())
+		r.crash(medium)
+		r.expect(1, 1, c.blocks-1, 1)
 	}
 }

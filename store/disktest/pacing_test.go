@@ -308,3 +308,85 @@ func TestOwnersHearWhenADiskBecomesAHardDisk(t *testing.T) {
 		t.Errorf("%+v", out)
 	}
 }
+
+// S23: a recovery leaves parked records in the journal.
+func TestOnlyALargeExcessIsParkedAgain(t *testing.T) {
+	for records, parked := range map[int]bool{32: false, 60: true} {
+		dev := memory()
+		r := measuredRig(t, dev, pacedFormat, slowJob)
+		r.backlog(1, records, true)
+		r.nextJob()
+		r.all(r.prepare(2, 0, 1))
+		r.crash(dev)
+		view := r.disk.Inspect(nil)[0]
+		if (view.Applied < view.Commit) != parked || view.Applied < 5 || len(r.disk.InspectLog(9, nil)) > 0 {
+			t.Errorf("%d records: %+v", records, view)
+		}
+	}
+}
+
+func TestQueuedReadsGoBeforeWriteBack(t *testing.T) {
+	for name, c := range map[string]struct {
+		pacing            bool
+		reads             int
+		probe, backlogged bool
+	}{
+		"a few reads":  {true, 2, true, false},
+		"queued reads": {true, 40, false, true},
+		"older owners": {false, 40, false, false},
+	} {
+		r := asyncReadRig(t, store.Config{Pacing: c.pacing})
+		r.committed(1, 0, 1)
+		r.apply()
+		r.now += int64(time.Second)
+		for range c.reads {
+			r.step(r.reading(lastRegion+1, 1))
+		}
+		r.backlog(1, 40, true)
+		probe := r.nextJob() != nil
+		r.nextJob()
+		before := r.disk.TakeSample(r.now).Backlog[1]
+		r.post(r.prepare(1, 0, 1))
+		r.disk.BeginSync()
+		r.nextJob()
+		after := r.disk.TakeSample(r.now).Backlog[1]
+		if probe != c.probe || (before.Count > 0) != c.backlogged || (after.Bytes > before.Bytes) != c.backlogged {
+			t.Errorf("%s: a job probes the device: %t; the backlog is %+v, then %+v", name, probe, before, after)
+		}
+	}
+}
+
+func TestAGroupThatAFlushHasOvertakenDoesNotEndTheNextMeasurement(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	r.post(r.prepare(1, 0, 1))
+	overtaken := r.disk.BeginSync()
+	r.post(&raid.ReqWipe{})
+	r.disk.BeginSync()
+	if r.finishAfter(overtaken, time.Second); r.disk.TakeSample(r.now).InFlight.Count != 1 {
+		t.Error("no group is in flight")
+	}
+}
+
+func TestThePiecesOfWriteBackSuitTheDisk(t *testing.T) {
+	for name, c := range map[string]struct {
+		memory  bool
+		records int
+		pause   time.Duration
+		want    raid.Seq
+	}{
+		"idle":            {false, 40, time.Second, 40},
+		"busy, in memory": {true, 9, 0, 4},
+	} {
+		dev := memory()
+		r := measuredRig(t, dev, store.Config{}, 0)
+		r.backlog(1, c.records, true)
+		dev.Memory = c.memory
+		if c.pause > 0 {
+			r.nextJob()
+		}
+		r.now += int64(c.pause)
+		if got := r.nextRecords()[0]; got != c.want {
+			t.Errorf("%s: %d records, want %d", name, got, c.want)
+		}
+	}
+}

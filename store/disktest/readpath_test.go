@@ -3,6 +3,7 @@ package disktest
 import (
 	"bytes"
 	"slices"
+	"strings"
 	"testing"
 
 	"clade/raid"
@@ -17,8 +18,8 @@ type watchedDevice struct {
 	slots    int  // for asynchronous reads
 	inFlight []*device.Read
 
-	started, prefetched       []int64
-	blocking, probed, refused int
+	started, prefetched []int64
+	blocking, probed    int
 }
 
 func (d *watchedDevice) ReadAt(p []byte, off int64) (int, error) {
@@ -35,7 +36,6 @@ func (d *watchedDevice) Prefetch(off, _ int64) { d.prefetched = append(d.prefetc
 
 func (d *watchedDevice) StartReads(list []*device.Read, _ int) int {
 	n := min(len(list), d.slots-len(d.inFlight))
-	d.refused += len(list) - n
 	for _, read := range list[:n] {
 		read.Err = device.ReadFull(d.Device, read.P, read.Off)
 		d.inFlight, d.started = append(d.inFlight, read), append(d.started, read.Off)
@@ -398,6 +398,28 @@ func TestANonBlockingHolderEndsOnlyShortReads(t *testing.T) {
 	}
 }
 
+func TestLongReadsDoNotHoldUpShortOnes(t *testing.T) {
+	r := asyncReadRig(t, store.Config{})
+	for i := range uint32(20) {
+		r.step(r.reading(lastRegion, 40-i/13*24), r.reading(lastRegion+99, 1))
+	}
+	r.disk.Hurry(true)
+	if out := r.disk.EndReads(); len(out) != 19 || len(r.prefetched) > 0 {
+		t.Errorf("%d replies, after %d prefetches", len(out), len(r.prefetched))
+	}
+}
+
+func TestAReplyReusesTheMemoryOfEarlierOnes(t *testing.T) {
+	r := newReadRig(t, store.Config{})
+	first := r.step(r.reading(0, 1))
+	r.disk.Reuse(first)
+	r.step(&raid.ReqCommit{})
+	r.disk.EndReads()
+	if second := r.step(r.reading(1, 1)); &second[0] != &first[0] {
+		t.Error("the reply has new memory")
+	}
+}
+
 func TestAFailedAsynchronousReadIsRepeatedBlockByBlock(t *testing.T) {
 	r := asyncReadRig(t, store.Config{})
 	r.Latent(r.blockOffset(lastRegion+1), 1)
@@ -426,6 +448,41 @@ func TestAReplyKeepsBlocksThatAreWrittenInPlaceLater(t *testing.T) {
 		r.committed(1, 500, 1) // reuses the memory of the applied record
 		if !bytes.Equal(rep.Blocks[first-q.First], data(1, 5, first)) {
 			t.Errorf("%s: the block has changed in the reply", name)
+		}
+	}
+}
+
+func TestAReadLacksOnlyItsBadBlocks(t *testing.T) {
+	for name, c := range map[string]struct {
+		count uint32
+		harm  func(r readRig)
+		bad   []int
+		says  string
+	}{
+		"lost in the journal": {50, func(r readRig) {
+			r.group(blockRun{first: lastRegion + 1, count: 1, lost: true}, runOf(lastRegion+45, 1))
+		}, []int{1}, "block 769 is lost"},
+		"a bad sector in a region": {whole, func(r readRig) {
+			r.Latent(r.blockOffset(lastRegion+1), 1)
+		}, []int{1}, "block 769 cannot be read"},
+		"corrupt, before a bad sector": {4, func(r readRig) {
+			r.Rot(r.blockOffset(lastRegion+1), 1)
+			r.Latent(r.blockOffset(lastRegion+2), 1)
+		}, []int{1, 2}, "block 769 has checksum"},
+		"corrupt, but newer in the journal": {4, func(r readRig) {
+			r.Rot(r.blockOffset(lastRegion+1), 1)
+			r.group(runOf(lastRegion+1, 1))
+		}, nil, ""},
+	} {
+		r := newReadRig(t, store.Config{})
+		c.harm(r)
+		q := r.reading(lastRegion, c.count)
+		q.S = 9
+		rep := r.step(q)[0]
+		for i, block := range rep.Blocks {
+			if (block == nil) != slices.Contains(c.bad, i) || !strings.HasPrefix(rep.Err, c.says) || rep.Seq != 0 {
+				t.Fatalf("%s: block %d is missing: %t; the reply says %q", name, i, block == nil, rep.Err)
+			}
 		}
 	}
 }

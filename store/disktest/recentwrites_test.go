@@ -163,3 +163,68 @@ func TestTheFirstPageOfARegionIsRestoredFromTheList(t *testing.T) {
 		r.expect(1, 4, whole+2, 0)
 	}
 }
+
+// S20. The long write of batch 2 is in the first free chunk, and a later group proves it durable.
+func TestWhichBlocksOfAChangedLongWriteAreLost(t *testing.T) {
+	const place = 4 * whole
+	stale := func(r recentRig, seq raid.Seq) { overwrite(r.medium, r.blockOffset(place+1), data(1, seq, 1)) }
+	for name, c := range map[string]struct {
+		blocks uint32
+		harm   func(r recentRig)
+		want   []uint32
+	}{
+		"a corrupt block":                         {4, func(r recentRig) { r.lose(place + 1) }, []uint32{1}},
+		"an unreadable block":                     {4, func(r recentRig) { r.medium.Latent(r.blockOffset(place+1), 1) }, []uint32{1}},
+		"a replaced block":                        {4, func(r recentRig) { r.lose(place + 1); r.committed(1, 1, 1) }, nil},
+		"a repaired block":                        {4, func(r recentRig) { r.lose(place + 1); r.all(fillOf(1, 2, 2, 0, 1, 1)) }, nil},
+		"an older version with the same checksum": {4, func(r recentRig) { stale(r, 1) }, []uint32{0, 1, 2, 3}},
+		"likewise, beside a later write": {4, func(r recentRig) {
+			r.committed(1, 2, 1)
+			stale(r, 99)
+		}, []uint32{0, 1, 3}},
+		"overwritten after its region has moved": {whole, func(r recentRig) {
+			r.apply()
+			r.committed(1, 1, 1)
+			r.apply()
+			r.committed(1, 1, 1)
+		}, nil},
+		"repaired after its region has moved": {whole, func(r recentRig) {
+			r.apply()
+			r.all(fillOf(1, 7, 7, 0, 1, 1))
+		}, nil},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := recentRig{medium: New(24<<20, 1)}
+			r.rig = rigWith(t, r.medium, longFormat)
+			r.committed(1, 1, 1)
+			r.committed(1, 0, c.blocks)
+			c.harm(r)
+			r.open()
+			if got := r.reported(1); !slices.Equal(got, c.want) {
+				t.Errorf("blocks %v are reported, want %v", got, c.want)
+			}
+			if !slices.Contains(c.want, 3) {
+				r.expect(1, 9, 3, 2)
+			}
+		})
+	}
+}
+
+func TestARepairIsAwaitedForMinutes(t *testing.T) {
+	r := newRecentRig(t)
+	r.lose(5)
+	r.reopen()
+	for range 2 {
+		r.committed(1, 600, 1)
+		r.pass(10 * time.Second)
+	}
+	r.lose(600) // the list forgets the other regions in time
+	r.committed(2, 0, 1)
+	r.pass(3 * time.Second)
+	if r.open(); !slices.Equal(r.reported(1), []uint32{5}) {
+		t.Errorf("blocks %v are reported", r.reported(1))
+	}
+	if report := r.want(&raid.ReqFence{}, raid.RepReport).Report; !report.BadBlocks {
+		t.Errorf("%+v", report)
+	}
+}

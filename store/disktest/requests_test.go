@@ -308,3 +308,42 @@ func TestALongScanOfRegionsEndsWithItsStreamOrShard(t *testing.T) {
 		})
 	}
 }
+
+func TestADiskThatAwaitsItsWipeProtectsNothing(t *testing.T) {
+	for _, awaitsWipe := range []bool{false, true} {
+		r := requestRig(t)
+		list := &raid.InSyncList{Epoch: 1, No: 2, In: raid.NewDiskSet(diskID + 1)}
+		start := &raid.ReqStart{Envelope: raid.Envelope{Stream: 2}, InSyncList: list}
+		if awaitsWipe {
+			start.Acked = 9
+		}
+		r.commit(1, 2)
+		r.want(start, raid.RepStarted)
+		out := r.all(&raid.ReqShards{Gen: 2, Protection: raid.Protection{From: 1, Since: 1, Hist: endedAt(1)}})
+		if deleted := r.disk.Volumes() == nil; deleted != awaitsWipe {
+			t.Errorf("it awaits a wipe: %t; %+v", awaitsWipe, out)
+		}
+	}
+}
+
+func TestAcknowledgementsOfPeersAreLoggedOnlyWhenTheyChange(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	tell := func(disk raid.DiskID, seq raid.Seq) {
+		r.post(&raid.ReqCommit{PeerAcks: []raid.PeerAck{{Disk: disk, Seq: seq}}})
+	}
+	tell(8, 1)
+	tell(9, 1)
+	r.sync()
+	if tell(8, 1); r.disk.SyncWanted() {
+		t.Error("a group is written for what the disk knows")
+	}
+	tell(9, 2)
+	r.sync()
+	want := []raid.PeerAck{{Disk: 8, Seq: 1}, {Disk: 9, Seq: 2}}
+	for range 2 { // from the journal, then from a checkpoint
+		r.open()
+		if got := r.want(&raid.ReqFence{}, raid.RepReport).Report.PeerAcks; !slices.Equal(got, want) {
+			t.Errorf("the disk reports %v", got)
+		}
+	}
+}

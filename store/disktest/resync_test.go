@@ -224,3 +224,88 @@ func TestALongResyncCausesCheckpoints(t *testing.T) {
 		t.Errorf("%d checkpoints", made)
 	}
 }
+
+func TestAnIdleDiskMakesAResyncDurable(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	r.rest()
+	r.all(refillOf(1, 5, 0))
+	r.rest()
+	if r.reopen(); r.held(3)[0] != 5 {
+		t.Errorf("after a restart it has %v", r.held(3))
+	}
+}
+
+// B: C9. Both checkpoints on the disk must cover the Fills, which are not in the journal.
+func TestAResyncEndsWhenEveryValidCheckpointCoversIt(t *testing.T) {
+	for corrupt, want := range map[bool]uint64{false: 2, true: 3} {
+		dev := memory()
+		r := rigWith(t, dev, store.Config{})
+		r.rest()
+		r.all(partOf(1, 5, 0))
+		if corrupt {
+			eraseNewest(t, dev)
+		}
+		before := r.disk.Status().Checkpoints
+		r.lastFill(1, 5)
+		if made := r.disk.Status().Checkpoints - before; made != want {
+			t.Errorf("the newest is corrupt: %t; %d checkpoints", corrupt, made)
+		}
+	}
+}
+
+func TestTheEndOfAResyncNeedsNoOtherRequests(t *testing.T) {
+	for _, hardDisk := range []bool{false, true} {
+		r := rigWith(t, New(256<<20, 1), store.Config{Format: store.FormatBlank, HardDisk: hardDisk})
+		r.all(shardsOf(extents(1, 200)...))
+		for region := range uint32(200) {
+			r.all(fillIn(otherExtent, partOf(1, 5, region)))
+		}
+		out, turns := r.all(&raid.ReqFill{S: 5, Last: true}), 0
+		for ; countOf(out, raid.RepFilled) == 0 && turns < 2; turns++ {
+			for r.background() {
+			}
+			out = r.sync()
+		}
+		if countOf(out, raid.RepFilled) != 1 {
+			t.Errorf("hard disk: %t; after %d turns: %+v", hardDisk, turns, out)
+		}
+	}
+}
+
+func TestRecordsAndFillsOfAResyncTakeTurns(t *testing.T) {
+	for name, c := range map[string]struct {
+		records   int
+		lateBytes int
+		want      string
+	}{
+		"few records wait":  {2, 0, "fff"},
+		"a backlog":         {40, 1, "frfrf"},
+		"a filling journal": {70, 0, "frfrf"},
+	} {
+		r := rigWith(t, memory(), store.Config{LateBytes: c.lateBytes})
+		r.create(2)
+		r.backlog(2, c.records, true)
+		got := ""
+		for region := range uint32(3) {
+			for r.post(partOf(1, 5, region)); !r.disk.SyncWanted(); got += "r" {
+				r.finishAfter(r.nextJob(), 0)
+			}
+			r.finishAfter(r.nextFill(), 0)
+			got += "f"
+		}
+		if got != c.want {
+			t.Errorf("%s: %s, want %s", name, got, c.want)
+		}
+	}
+}
+
+// nextFill returns the job that writes the waiting Fills, which comes after any group.
+func (r *rig) nextFill() *store.SyncJob {
+	for {
+		job := r.disk.BeginSync()
+		if job.Applies() {
+			return job
+		}
+		r.finishAfter(job, 0)
+	}
+}

@@ -244,6 +244,9 @@ var salvageCases = map[string]struct {
 	"unreadable mirrors":    {func(r salvageRig) { r.eachMirror(r.medium.Latent, 8192) }, ID, nil},
 	"corrupt mirrors": {
 		func(r salvageRig) { r.eachMirror(r.medium.Rot, 512) }, store.Identity{}, store.ErrUnknown},
+	"mirrors of a huge length": {func(r salvageRig) {
+		r.eachMirror(func(off, _ int64) { overwrite(r.medium, off, []byte{0xff, 0xff, 0xff, 0xff}) }, 12)
+	}, ID, nil},
 	"no mirror, no cluster":   {salvageRig.eraseMirrors, store.Identity{UUID: ID.UUID}, store.ErrUnknown},
 	"no mirror, another disk": {salvageRig.eraseMirrors, store.Identity{Cluster: ID.Cluster}, store.ErrUnknown},
 	"no mirror, no image":     {func(r salvageRig) { r.eraseMirrors(); r.eraseImages() }, ID, store.ErrSuperblock},
@@ -318,6 +321,9 @@ func TestAWipeLeavesNothingToSalvage(t *testing.T) {
 		if err := store.Format(dev, ID, store.FormatOptions{JournalBytes: journalBytes}); err != nil {
 			t.Fatal(err)
 		}
+		r := &rig{t: t, dev: dev}
+		r.open()
+		r.all(shardsOf())
 		if journalBytes == 0 {
 			dev.Erase(0, 1<<20)
 			if remains := store.FindRemains(dev); remains.Damage() != "overwritten" {
@@ -328,9 +334,34 @@ func TestAWipeLeavesNothingToSalvage(t *testing.T) {
 				t.Errorf("the disk is %s", remains.Damage())
 			}
 		}
-		if err := store.Wipe(dev); err != nil || bytes.Contains(contents(dev, 8<<20, 24<<20), []byte("CLADESPR")) {
+		if err := store.Wipe(dev); err != nil || bytes.Contains(contents(dev, 0, 32<<20), []byte("CLADESPR")) {
 			t.Errorf("%s: a mirror is left: %v", name, err)
 		}
+	}
+}
+
+func TestAWipeReachesAJournalFarFromTheHead(t *testing.T) {
+	r := &rig{t: t, dev: New(256<<30, 1)}
+	if err := store.Format(r.dev, ID, store.FormatOptions{}); err != nil {
+		t.Fatal(err)
+	}
+	overwrite(r.dev.(*Device), r.areas().Journal.Offset, append([]byte("CLGR...."), ID.UUID[:]...))
+	if err := store.Wipe(r.dev); err != nil || store.FindRemains(r.dev) != nil {
+		t.Errorf("the disk can be salvaged: %v", err)
+	}
+}
+
+func TestFinishingAFormatDoesNotSearchTheJournal(t *testing.T) {
+	var reads [2]int
+	for i, finish := range []func(device.Device, store.Identity) error{store.FinishFormat, store.SetIdentity} {
+		dev := &watchedDevice{Device: memory()}
+		if err := errors.Join(store.Format(dev, ID, smallJournal), finish(dev, ID)); err != nil {
+			t.Fatal(err)
+		}
+		reads[i] = dev.blocking
+	}
+	if reads[0] >= reads[1] {
+		t.Errorf("%d reads, and %d with a search", reads[0], reads[1])
 	}
 }
 
