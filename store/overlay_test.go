@@ -56,7 +56,7 @@ func TestTheOverlayMatchesAModel(t *testing.T) {
 func TestOverwritingABlockAllocatesNothing(t *testing.T) {
 	var o overlay
 	first, second := image{rec: &record{}}, image{rec: &record{}}
-	allocations := testing.AllocsPerRun(10, func() {
+	allocations := testing.AllocsPerRun(1000, func() {
 		o.add(blockID{}, first)
 		o.add(blockID{}, second)
 		o.drop(blockID{}, func(im image) bool { return im == first })

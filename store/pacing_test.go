@@ -1,6 +1,7 @@
 package store
 
 import (
+	"slices"
 	"testing"
 
 	"clade/raid"
@@ -161,5 +162,23 @@ func TestWhatOneMeasurementSaysOfADevice(t *testing.T) {
 		if m.add(c.work); m.bytesIn(1e9) != c.bytes || m.requestsIn(1e9) != c.requests {
 			t.Errorf("%s: %d bytes and %d requests", name, m.bytesIn(1e9), m.requestsIn(1e9))
 		}
+	}
+}
+
+func TestAVolumeKeepsItsTurnForSeveralReads(t *testing.T) {
+	var q readQueue
+	for _, vol := range []raid.VolumeID{1, 1, 1, 2} {
+		q.push(&raid.ReqRead{Envelope: raid.Envelope{Vol: vol}})
+	}
+	if got := []raid.VolumeID{q.pop(2).Vol, q.pop(2).Vol, q.pop(2).Vol}; !slices.Equal(got, []raid.VolumeID{1, 1, 2}) {
+		t.Errorf("the reads of the volumes %v", got)
+	}
+}
+
+func TestAnOutageBeginsAgainAfterALongPause(t *testing.T) {
+	var o Outage
+	o.Note(1e9)
+	if o.Note(20e9); !o.Patient(30e9) || o.Patient(32e9) || !o.Patient(60e9) {
+		t.Errorf("%+v is not waited for from its first failure until a pause", o)
 	}
 }

@@ -51,8 +51,8 @@ func TestReleasingAnInheritedBacklogEarnsCreditSlowly(t *testing.T) {
 		"only for committed ones":  {true, false, 7, 11},
 	} {
 		v := newVolume(1)
-		for seq := raid.Seq(1); seq <= 12; seq++ {
-			v.log = append(v.log, &record{Record: &raid.Record{Seq: seq, Blocks: make([]raid.Block, 8)}, parking: parked})
+		for range 12 {
+			parkRecord(v, 1)
 		}
 		v.logged = 8
 		v.inheritBacklog()
@@ -70,6 +70,27 @@ func TestReleasingAnInheritedBacklogEarnsCreditSlowly(t *testing.T) {
 		if cleared != 1 || v.nextToRelease() != nil {
 			t.Errorf("%s: the backlog was cleared %d times, or batch 12 is released", name, cleared)
 		}
+	}
+}
+
+func TestALongWriteIsNotParkedAgain(t *testing.T) {
+	v := newVolume(1)
+	for range 3 {
+		parkRecord(v, 1).parking = released
+	}
+	v.log[1].long = []longRun{{n: 8}}
+	if v.parkExcess(0); len(v.from(parked)) != 1 {
+		t.Errorf("%d records are parked", len(v.from(parked)))
+	}
+}
+
+func TestAnOwnerRegainsItsQuotaWithTheEndOfAnInheritedBacklog(t *testing.T) {
+	j := journalOf(1 << 20)
+	v := j.vols.all[0]
+	parkRecord(v, 1)
+	v.inheritBacklog()
+	if j.release(); len(j.offers()) != 1 {
+		t.Error("it is told no quota")
 	}
 }
 

@@ -109,6 +109,7 @@ func TestMalformedEntriesAreRejected(t *testing.T) {
 		"pieces out of order":     {inPieces(piece{3, 9}, piece{1, 5}), false},
 		"a piece beyond the end":  {inPieces(piece{4, 9}), false},
 		"a piece in a huge chunk": {inPieces(piece{1, 1 << piecesShift}), false},
+		"a fence":                 {entry{kind: entryFence}, true},
 		"an unknown kind":         {entry{kind: 99}, false},
 	} {
 		var w buf
@@ -119,6 +120,13 @@ func TestMalformedEntriesAreRejected(t *testing.T) {
 				t.Errorf("%s, %d of %d bytes: rejected: %t", name, len(b), len(w.b), r.bad)
 			}
 		}
+	}
+}
+
+func TestNothingIsDecodedAfterAFailure(t *testing.T) {
+	r := view{b: []byte{1, 1}}
+	if r.u32(); r.u8() != 0 || r.take(1) != nil {
+		t.Error("the rest of a truncated field is taken for the next one")
 	}
 }
 
@@ -172,6 +180,7 @@ func TestWhichCopyOfAPageCounts(t *testing.T) {
 	}{
 		"the first is newer":        {copyOf(5, 8, intact), copyOf(4, 7, intact), 0, 5, false},
 		"the second is newer":       {copyOf(4, 7, intact), copyOf(5, 8, intact), 0, 5, false},
+		"of a new disk":             {copyOf(0, 1, intact), copyOf(0, 1, intact), 0, 0, false},
 		"the older one is corrupt":  {copyOf(4, 7, body), copyOf(5, 8, intact), 0, 5, true},
 		"likewise, in a replay":     {copyOf(4, 7, body), copyOf(5, 8, intact), interrupted, 5, false},
 		"the newer one is corrupt":  {copyOf(4, 7, intact), copyOf(5, 8, body), interrupted, 5, true},
@@ -352,5 +361,46 @@ func TestALayoutWithoutGapsHasNoMirrors(t *testing.T) {
 	}
 	if same, err := (&Disk{super: s, dev: dev}).IsOn(dev); same || err != nil || dev.writes > 0 {
 		t.Errorf("%d marks are written: %v", dev.writes, err)
+	}
+}
+
+// The journal has groups 3 to 6, of three lives, and group 9 of a fourth.
+func TestWhereASalvagedJournalMayBegin(t *testing.T) {
+	type tail struct{ lsn, life uint64 }
+	var groups []foundGroup
+	for _, g := range []tail{{3, 2}, {4, 2}, {5, 2}, {6, 3}, {6, 1}, {9, 4}} {
+		groups = append(groups, foundGroup{position: position{lsn: g.lsn}, incarnation: g.life})
+	}
+	for name, c := range map[string]struct {
+		covered, oldestRecord uint64
+		want                  []tail
+	}{
+		"after the image":        {4, 0, []tail{{5, 4}, {5, 2}}},
+		"where no group follows": {9, 0, []tail{{10, 4}}},
+		"at an unapplied record": {5, 4, []tail{{4, 3}, {4, 4}}},
+		"on a new disk":          {0, 0, []tail{{1, 4}}},
+	} {
+		img := &imageState{lsn: c.covered}
+		if c.oldestRecord > 0 {
+			img.alive = map[aliveID]aliveRecord{{}: {aliveID: aliveID{lsn: c.oldestRecord}}}
+		}
+		var got []tail
+		for _, g := range tails(img, groups) {
+			got = append(got, tail{g.lsn, g.incarnation})
+		}
+		if !slices.Equal(got, c.want) {
+			t.Errorf("%s: %v, want %v", name, got, c.want)
+		}
+	}
+}
+
+func TestATruncatedPageIsRejected(t *testing.T) {
+	b := make([]byte, pageBytes)
+	(&page{}).encode(b)
+	if _, ok := decodePage(b[:512:512], pageID{}); ok {
+		t.Error("a sector is taken for a page of checksums")
+	}
+	if _, err := decodeSuper(plannedSuper(t, 64<<20).encode()[:512:512]); err == nil {
+		t.Error("a sector is taken for a superblock")
 	}
 }

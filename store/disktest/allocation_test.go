@@ -99,6 +99,25 @@ func TestAWipeInProgressSaysSoAndAppliesNothing(t *testing.T) {
 	r.expect(1, 9, 5, 0)
 }
 
+func TestWhatABusyBackgroundDoesFirst(t *testing.T) {
+	for name, c := range map[string]struct {
+		request raid.DiskRequest
+		job     bool
+	}{
+		"new shards go before write-back": {shardsOf(extents(1, 9)...), false},
+		"a scan continues beside it":      {&raid.ReqRegions{Gen: 1}, true},
+	} {
+		r := slowRig(t)
+		r.committed(1, 5, 1)
+		r.nextJob()
+		r.all(c.request)
+		r.nextJob()
+		if more, job, err := r.disk.BeginBackground(r.now + 1e9); !more || (job != nil) != c.job || err != nil {
+			t.Errorf("%s: more: %t, a job: %t, %v", name, more, job != nil, err)
+		}
+	}
+}
+
 func TestShardsThatAreBeingMadeAreAllocatedOnce(t *testing.T) {
 	r := slowRig(t)
 	large := extents(1, 5)
@@ -142,7 +161,8 @@ func TestOnlyAWipeReplacesLostShards(t *testing.T) {
 func TestAFenceTellsOfAMissingShardWithoutDamagingTheDisk(t *testing.T) {
 	r := rigWith(t, memory(), store.Config{})
 	for _, shards := range [][]raid.ShardRef{extents(0, 4, 1), rigShards} {
-		if report := r.want(&raid.ReqFence{Shards: shards}, raid.RepReport).Report; report.Damaged != (len(shards) > 1) {
+		report := r.want(&raid.ReqFence{Shards: shards}, raid.RepReport).Report
+		if report.Damaged != (len(shards) > 1) {
 			t.Errorf("%d shards: %+v", len(shards), report)
 		}
 	}

@@ -62,6 +62,33 @@ func TestADiskThatWaitsForItsJournalIsNotIdle(t *testing.T) {
 	}
 }
 
+func TestNoCheckpointBeginsWhileAnEntryIsNotDurable(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	r.post(r.prepare(1, 5, 1))
+	before := r.disk.Status().Checkpoints
+	for range 3 {
+		r.now += 3e9
+		r.background()
+	}
+	if made := r.disk.Status().Checkpoints - before; made > 0 {
+		t.Errorf("%d checkpoints", made)
+	}
+}
+
+func TestAConversionEndsWhenTheSuperblocksShowIt(t *testing.T) {
+	r := rigWith(t, memory(), longFormat)
+	before := r.disk.Status().Checkpoints
+	if r.convert(store.FormatLong); r.disk.Status().Checkpoints != before {
+		t.Error("a disk is converted twice")
+	}
+	dev := device.NewFaultDevice(memory())
+	r = rigWith(t, dev, store.Config{})
+	dev.Set(device.Faults{Read: errFlaky})
+	if done, err := r.disk.Convert(store.FormatLong); done || !errors.Is(err, errFlaky) {
+		t.Errorf("the superblocks cannot be read: %v", err)
+	}
+}
+
 func TestSealWritesAnEmptyGroup(t *testing.T) {
 	r := rigWith(t, memory(), store.Config{})
 	before := r.disk.Status().Groups
@@ -164,6 +191,9 @@ func TestACheckpointUnderLoadWaitsForItsOwnSyncs(t *testing.T) {
 		for range 3 {
 			r.post(r.prepare(1, 6, 1))
 			job := r.disk.BeginSync()
+			if r.disk.SyncWanted() && r.prev[1] == 2 {
+				t.Fatal("it wants a sync before its pages are written")
+			}
 			r.disk.EndSync(job, job.Run())
 		}
 		if r.disk.Status().Checkpoints == before {
@@ -392,4 +422,59 @@ func (d *orderedDevice) WriteAt(p []byte, off int64) (int, error) {
 		d.chunks = append(d.chunks, at/8192)
 	}
 	return d.Device.WriteAt(p, off)
+}
+
+// S3: the owner's commit point may be ahead of what this disk has made durable.
+func TestACommittedRecordIsNotWrittenInPlaceBeforeItIsDurable(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{LateBytes: 1})
+	r.commit(1, 9)
+	r.post(r.prepare(1, 5, 1))
+	if r.nextJob() != nil {
+		t.Error("a job has begun")
+	}
+	if r.sync(); r.nextJob() == nil {
+		t.Error("no job begins when the record is durable")
+	}
+}
+
+func TestUncommittedRecordsDoNotHastenWriteBack(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{LateBytes: 64 << 10})
+	r.committed(1, 5, 1)
+	if r.backlog(1, 4, false); r.nextJob() != nil {
+		t.Error("a job has begun")
+	}
+}
+
+func TestOnlyAHardDiskSyncsAfterWriteBack(t *testing.T) {
+	for _, hardDisk := range []bool{false, true} {
+		dev := memory()
+		r := rigWith(t, dev, store.Config{HardDisk: hardDisk})
+		r.committed(1, 5, 1)
+		job, syncs := r.aside(), dev.Syncs()
+		if err := job.Run(); err != nil || (dev.Syncs() > syncs) != hardDisk {
+			t.Errorf("hard disk: %t; %d syncs, %v", hardDisk, dev.Syncs()-syncs, err)
+		}
+	}
+}
+
+func TestOpenReportsProgressWhileItWrites(t *testing.T) {
+	r, last := rigWith(t, memory(), store.Config{}), 0
+	r.committed(1, 5, 1)
+	r.config.Progress = func(percent int) { last = percent }
+	if r.open(); last != 99 {
+		t.Errorf("it ends at %d %%", last)
+	}
+}
+
+func TestANonBlockingHolderLeavesLongCopies(t *testing.T) {
+	r, _ := longRigOf(t, 160<<20, 128<<20)
+	var reqs []raid.DiskRequest
+	for range 5 {
+		stream := raid.Envelope{Vol: 1, Epoch: r.epoch[1], Stream: 1}
+		reqs = append(reqs, &raid.ReqPrepare{Envelope: stream, Rec: blankRecord(r, 0, whole)})
+	}
+	r.disk.Hurry(true)
+	if r.disk.Step(r.now, reqs); r.disk.RequestsLeft() != 1 || r.disk.SyncWanted() {
+		t.Errorf("%d requests are left; it is to form the group: %t", r.disk.RequestsLeft(), r.disk.SyncWanted())
+	}
 }

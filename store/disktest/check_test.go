@@ -68,7 +68,8 @@ var checkCases = map[string]struct {
 		r.want(fill, raid.RepFilled)
 		r.rest()
 	}, []string{"block: marked as lost"}},
-	"a lost block in the journal":         {func(r checkRig) { r.group(blockRun{first: 9, count: 1, lost: true}) }, nil},
+	"a lost block in the journal": {
+		func(r checkRig) { r.group(blockRun{first: 9, count: 1, lost: true}) }, nil},
 	"a torn block that the journal has":   {func(r checkRig) { r.committed(1, 5, 1); r.rotBlock() }, nil},
 	"a corrupt block of a wiped volume":   {func(r checkRig) { r.wipe(1); r.rotBlock() }, nil},
 	"a corrupt block of a deleted volume": {func(r checkRig) { r.all(&raid.ReqDelete{}); r.rotBlock() }, nil},

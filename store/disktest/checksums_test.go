@@ -80,8 +80,9 @@ func TestAScanOfRegionsReadsEachPageOnce(t *testing.T) {
 		reads  int
 		want   []raid.Seq
 	}{
-		"all in one run":     {func(readRig) {}, nil, 1, []raid.Seq{1, 2, 3, 4}},
-		"a changed page":     {func(r readRig) { r.committed(1, lastRegion, 1); r.apply() }, []uint32{3}, 0, []raid.Seq{0, 0, 0, 5}},
+		"all in one run": {func(readRig) {}, nil, 1, []raid.Seq{1, 2, 3, 4}},
+		"a changed page": {
+			func(r readRig) { r.committed(1, lastRegion, 1); r.apply() }, []uint32{3}, 0, []raid.Seq{0, 0, 0, 5}},
 		"a corrupt checksum": {func(r readRig) { r.Rot(r.pageOf(1)+512, 1) }, nil, 1, []raid.Seq{1, 2, 3, 4}},
 		"a lost page":        {func(r readRig) { r.Erase(r.pageOf(1), 1) }, nil, 1, []raid.Seq{1, 9, 3, 4}},
 		"an unreadable page": {func(r readRig) { r.Latent(r.pageOf(1), 1) }, nil, 7, []raid.Seq{1, 9, 3, 4}},
@@ -150,13 +151,13 @@ func TestWhichFillsNeedTheChecksumsOfTheirRegion(t *testing.T) {
 				r.committed(1, whole+9, 1)
 				r.apply()
 			}
-			fill := fillOf(1, 5, 5, 1, 0, c.blocks)
+			fill := fillOf(1, 1, 1, 1, 0, c.blocks) // a damaged page has no say in how old it may be
 			if fill.Resync = c.resync; c.refusal != "" {
 				r.refused(fill, c.refusal)
 				return
 			}
 			r.want(fill, raid.RepFilled)
-			r.expect(1, 5, whole, 5)
+			r.expect(1, 5, whole, 1)
 		})
 	}
 }
@@ -200,20 +201,104 @@ func TestTheLoadShowsWhetherTheCacheOfChecksumsIsTooSmall(t *testing.T) {
 
 func TestAWipeForgetsTheChecksumsInMemory(t *testing.T) {
 	for name, settle := range map[string]func(r *rig){"changed": (*rig).apply, "durable": (*rig).rest} {
-		r := rigWith(t, memory(), store.Config{Format: store.FormatBlank})
-		r.create(2)
-		r.committed(1, whole-1, 2)
-		r.committed(2, 0, 1)
-		settle(r)
-		r.want(&raid.ReqWipe{}, raid.RepWiped)
-		for range 2 {
-			t.Log(name)
-			r.expect(1, 9, whole-1, 0)
-			r.expect(1, 9, whole, 0)
-			r.expect(2, 9, 0, 1)
-			r.rest()
-			r.prev[1] = 0
-			r.reopen()
+		t.Run(name, func(t *testing.T) {
+			r := rigWith(t, memory(), store.Config{Format: store.FormatBlank})
+			r.create(2)
+			r.committed(1, whole-1, 2)
+			r.committed(2, 0, 1)
+			settle(r)
+			r.want(&raid.ReqWipe{}, raid.RepWiped)
+			for range 2 {
+				r.expect(1, 9, whole-1, 0)
+				r.expect(1, 9, whole, 0)
+				r.expect(2, 9, 0, 1)
+				r.rest()
+				r.prev[1] = 0
+				r.reopen()
+			}
+		})
+	}
+}
+
+// S16: the pages of a wiped region stay on the device, and look valid.
+func TestReadingAheadDoesNotReviveAWipedRegion(t *testing.T) {
+	r := newReadRig(t, store.Config{HardDisk: true})
+	r.all(&raid.ReqWipe{})
+	for _, region := range []uint32{0, 3} { // the second checkpoint ends the first one's verification
+		r.all(fillOf(1, 1, 1, region, 0, 1))
+		r.rest()
+	}
+	r.prev[1] = 0
+	r.reopen()
+	r.forget()
+	if r.all(fillOf(1, 2, 2, 2, 0, whole)); r.blocking > 0 {
+		t.Error("the pages of a blank region are read")
+	}
+	r.all(fillOf(1, 2, 2, 0, 0, whole))
+	r.expect(1, 2, whole, 0)
+}
+
+func TestWhatAReadCostsTheDevice(t *testing.T) {
+	for name, c := range map[string]struct {
+		first, count, blocks uint32
+		bypassesCache        bool
+	}{
+		"written blocks":          {lastRegion, 3, 3, false},
+		"unwritten blocks before": {lastRegion + whole - 6, 6, 1, false},
+		"a region that is copied": {lastRegion, whole, whole, true},
+	} {
+		r := newReadRig(t, store.Config{})
+		before := r.disk.Load()
+		rep := r.step(r.reading(c.first, c.count))[0]
+		read := r.disk.Load().Bytes - before.Bytes
+		if r.blocking != 1 || (r.past > 0) != c.bypassesCache || read != uint64(c.blocks)*4096 || rep.Done == nil {
+			t.Errorf("%s: %d bytes in %d reads, of which %d bypass the cache", name, read, r.blocking, r.past)
 		}
+	}
+}
+
+func TestOnlyAnIntactReplyFromTheDeviceProvesThatItWorks(t *testing.T) {
+	r := asyncReadRig(t, store.Config{})
+	r.all(shardsOf(otherExtent))
+	blank := r.reading(0, 1)
+	blank.Extent = 1
+	if out := r.step(blank); len(out) != 1 || out[0].Seq == raid.ReadFromDevice {
+		t.Errorf("a blank region: %d replies, after %d reads", len(out), len(r.started))
+	}
+	r.Rot(r.blockOffset(1), 1)
+	if r.step(r.reading(0, 16)); len(r.inFlight[0].P) != 8192 {
+		t.Errorf("%d bytes of checksums are read", len(r.inFlight[0].P))
+	}
+	if rep := r.finish()[0]; rep.Seq == raid.ReadFromDevice || rep.Blocks[1] != nil {
+		t.Errorf("a corrupt block: %q", rep.Err)
+	}
+}
+
+func TestUnreadableChecksumsDuringAnOutageAreNoDamage(t *testing.T) {
+	r := newReadRig(t, store.Config{})
+	r.Latent(r.pageOf(0), 1)
+	r.expectBad(1, 4, 0)
+	r.Latent(0, 8192)
+	r.refused(r.reading(0, 1), "nothing can be read")
+}
+
+func TestALostBlockOfAFillHarmsNoData(t *testing.T) {
+	dev := memory()
+	r := rigWith(t, dev, store.Config{})
+	r.committed(1, 0, 2)
+	r.rest()
+	r.all(shardsOf(otherExtent))
+	lost := func(no uint32) *raid.ReqFill {
+		q := fillOf(1, 2, 2, 0, no, 1)
+		q.Blocks[0].No |= raid.LostBlock
+		return q
+	}
+	r.post(fillIn(otherExtent, lost(0)))
+	r.all(shardsOf())
+	r.rest()
+	r.expect(1, 2, 0, 1)
+	r.want(lost(1), raid.RepFilled)
+	if r.expectBad(1, 2, 1); !bytes.Equal(contents(dev, r.blockOffset(1), 4096), data(1, 1, 1)) {
+		t.Error("what may be the block's last copy is overwritten")
 	}
 }

@@ -197,7 +197,8 @@ func TestWhenARegionMovesToItsLongWrites(t *testing.T) {
 		"beside writes to other regions": {[]blockRun{all, runOf(whole, 1), {count: 1, vol: 2}}, nil, 1,
 			map[uint32]raid.Seq{0: 1, whole: 2}},
 		"the shard's last region": {[]blockRun{runOf(3*whole, whole)}, nil, 1, map[uint32]raid.Seq{3 * whole: 1}},
-		"with a lost block":       {[]blockRun{all, {first: 9, count: 1, lost: true}}, nil, 0, map[uint32]raid.Seq{8: 1}},
+		"with a lost block": {
+			[]blockRun{all, {first: 9, count: 1, lost: true}}, nil, 0, map[uint32]raid.Seq{8: 1}},
 		"with an uncommitted write": {[]blockRun{all}, func(r *rig) { r.all(r.prepare(1, 9, 1)) }, 0,
 			map[uint32]raid.Seq{8: 1, 9: 2}},
 		"after a repair": {[]blockRun{all}, func(r *rig) { r.all(fillOf(1, 7, 7, 0, 9, 1)) }, 0,
@@ -228,6 +229,16 @@ func TestWhenARegionMovesToItsLongWrites(t *testing.T) {
 				r.expect(1, 9, no, seq)
 			}
 		})
+	}
+}
+
+// S18: checkpoints no longer name the chunk, so it may have another use by now.
+func TestAnAbandonedStreamLosesItsChunk(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{Format: store.FormatLong})
+	r.committed(1, 0, 32)
+	r.rest()
+	if got := r.group(runOf(32, 4)); got != 4 {
+		t.Errorf("%d blocks go through the journal", got)
 	}
 }
 

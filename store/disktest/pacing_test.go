@@ -216,7 +216,7 @@ func TestWhenTheOldestRecordsAreCopiedForward(t *testing.T) {
 		oldest, rest int // records
 		commit, want bool
 	}{
-		"paced, and they do not commit":   {pacedFormat, 1, 97, false, true},
+		"paced, and they do not commit":   {pacedFormat, 3, 95, false, true},
 		"paced, and they will be applied": {pacedFormat, 1, 97, true, false},
 		"paced, with space left":          {pacedFormat, 1, 70, false, false},
 		"a hard disk":                     {hardDisk, 1, 70, false, true},
@@ -298,6 +298,21 @@ func TestSlowWriteBackCausesACheckpointBeforeARecoveryWouldTakeLong(t *testing.T
 	}
 }
 
+// S22: a recovery reads long writes and copies them.
+func TestSlowLongWritesCauseACheckpoint(t *testing.T) {
+	for blocks, want := range map[uint32]bool{16: false, 32: true} {
+		r := rigWith(t, memory(), store.Config{Format: store.FormatLong, Pacing: true})
+		r.post(r.prepare(1, 0, blocks))
+		r.finishAfter(r.disk.BeginSync(), 2*time.Second)
+		before := r.disk.Status().Checkpoints
+		r.post(&raid.ReqVerify{})
+		r.nextJob()
+		if r.sync(); (r.disk.Status().Checkpoints > before) != want {
+			t.Errorf("%d blocks: %+v", blocks, r.disk.Status())
+		}
+	}
+}
+
 func TestOwnersHearWhenADiskBecomesAHardDisk(t *testing.T) {
 	r := rigWith(t, memory(), store.Config{})
 	if r.disk.SetHardDisk(false); r.disk.SyncWanted() {
@@ -306,6 +321,9 @@ func TestOwnersHearWhenADiskBecomesAHardDisk(t *testing.T) {
 	r.disk.SetHardDisk(true)
 	if out := r.sync(); len(out) != 1 || out[0].First != raid.TraitHardDisk || out[0].Quota == 0 {
 		t.Errorf("%+v", out)
+	}
+	if ack := r.backlog(1, 1, false); ack.First != raid.TraitHardDisk {
+		t.Errorf("with a parked record: %+v", ack)
 	}
 }
 
@@ -388,5 +406,16 @@ func TestThePiecesOfWriteBackSuitTheDisk(t *testing.T) {
 		if got := r.nextRecords()[0]; got != c.want {
 			t.Errorf("%s: %d records, want %d", name, got, c.want)
 		}
+	}
+}
+
+// S8: parked records must never fill the journal.
+func TestAFullJournalEndsPacing(t *testing.T) {
+	r := measuredRig(t, memory(), pacedFormat, slowJob)
+	r.backlog(1, 32, true)
+	r.nextJob()
+	r.backlog(1, 60, true)
+	if ack := r.backlog(1, 20, true); ack.Seq != 113 || r.disk.Load().Backlog > 1<<20 || r.disk.Paced() {
+		t.Errorf("%+v, %+v", ack, r.disk.Load())
 	}
 }

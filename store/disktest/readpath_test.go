@@ -18,13 +18,18 @@ type watchedDevice struct {
 	slots    int  // for asynchronous reads
 	inFlight []*device.Read
 
-	started, prefetched []int64
-	blocking, probed    int
+	started, prefetched    []int64
+	blocking, probed, past int
 }
 
 func (d *watchedDevice) ReadAt(p []byte, off int64) (int, error) {
 	d.blocking++
 	return d.Device.ReadAt(p, off)
+}
+
+func (d *watchedDevice) ReadPast(p []byte, off int64) error {
+	d.past++
+	return device.ReadFull(d, p, off)
 }
 
 func (d *watchedDevice) ReadCached(p []byte, off int64) bool {
@@ -80,7 +85,7 @@ func asyncReadRig(t *testing.T, cfg store.Config) readRig {
 	return r
 }
 
-func (r readRig) forget() { r.started, r.prefetched, r.blocking, r.probed = nil, nil, 0, 0 }
+func (r readRig) forget() { r.started, r.prefetched, r.blocking, r.probed, r.past = nil, nil, 0, 0, 0 }
 
 // reading returns a Read as of batch 4.
 func (r readRig) reading(first, count uint32) *raid.ReqRead {
@@ -191,7 +196,10 @@ func TestReadsThatTheDeviceDoesNotTakeAreAnsweredAnyway(t *testing.T) {
 		if !r.disk.Left() {
 			t.Errorf("%s: the disk asks for no holder that may block", name)
 		}
-		r.answered(append(r.step(), r.finish()...), 2)
+		repeated := slices.Clone(r.step())
+		if r.answered(append(repeated, r.finish()...), 2); len(repeated) != 2-c.slots {
+			t.Errorf("%s: the next holder answers %d reads", name, len(repeated))
+		}
 		r.slots = 100
 		if r.step(r.reading(lastRegion+2, 1)); r.disk.Reading() != c.staysAsync {
 			t.Errorf("%s: the next read is asynchronous: %t", name, r.disk.Reading())
@@ -217,7 +225,7 @@ func TestHowManyLongReadsADeviceGets(t *testing.T) {
 			r.step(r.reading(lastRegion, whole))
 		}
 		r.step(r.reading(0, 1))
-		if len(r.inFlight) != want || r.disk.Load().QueuedReads != 21-want {
+		if len(r.inFlight) != want || r.disk.Load().QueuedReads != 21-want || r.disk.Left() {
 			t.Errorf("hard disk: %t; %d reads are in flight, want %d", hardDisk, len(r.inFlight), want)
 		}
 		r.answered(r.finish(), 21)

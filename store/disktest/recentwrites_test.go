@@ -2,6 +2,7 @@ package disktest
 
 import (
 	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -87,7 +88,17 @@ func TestWhichLostWritesAreReportedAfterAPowerCut(t *testing.T) {
 		"during a resync":   {func(r recentRig) { r.held(1); r.lose(5) }, nil},
 		"on a disk in sync": {func(r recentRig) { r.listed(diskID); r.lose(5) }, []uint32{5}},
 		"on a stale disk":   {func(r recentRig) { r.listed(diskID + 1); r.lose(5) }, nil},
-		"their page":        {func(r recentRig) { overwrite(r.medium, r.pageOf(0), r.oldPages) }, nil},
+		"an older version with the same checksum": {func(r recentRig) {
+			overwrite(r.medium, r.blockOffset(5), data(1, 99, 5))
+		}, []uint32{5}},
+		"from before a wipe": {func(r recentRig) {
+			r.all(&raid.ReqWipe{})
+			r.all(fillOf(1, 3, 3, 0, 9, 1))
+			r.all(&raid.ReqFill{S: 3, Last: true})
+			r.pass(2500 * time.Millisecond)
+			r.lose(5)
+		}, nil},
+		"their page": {func(r recentRig) { overwrite(r.medium, r.pageOf(0), r.oldPages) }, nil},
 		"their page and block": {
 			func(r recentRig) { overwrite(r.medium, r.pageOf(0), r.oldPages); r.lose(5) }, []uint32{5}},
 		"wiped since": {func(r recentRig) { r.lose(5); r.all(&raid.ReqWipe{}); r.open() }, nil},
@@ -146,10 +157,22 @@ func TestAPageThatCannotBeBroughtUpToDateIsNotTrusted(t *testing.T) {
 			r := newRecentRig(t)
 			harm(r)
 			r.reopen()
+			if got := len(r.reported(1)); (got == whole-1) != strings.HasPrefix(name, "it lacks") {
+				t.Errorf("%d blocks are reported", got)
+			}
 			r.expectBad(1, 9, 0)
 			r.expectBad(1, 9, 100)
 		})
 	}
+}
+
+func TestAnUnreadableBlockThatALostPageRecordedIsNotZeros(t *testing.T) {
+	r := newRecentRig(t)
+	overwrite(r.medium, r.pageOf(0), r.oldPages)
+	r.medium.Latent(r.blockOffset(5), 1)
+	r.reopen()
+	r.expectBad(1, 3, 5)
+	r.expect(1, 3, 200, 3)
 }
 
 func TestTheFirstPageOfARegionIsRestoredFromTheList(t *testing.T) {
@@ -173,12 +196,16 @@ func TestWhichBlocksOfAChangedLongWriteAreLost(t *testing.T) {
 		harm   func(r recentRig)
 		want   []uint32
 	}{
-		"a corrupt block":                         {4, func(r recentRig) { r.lose(place + 1) }, []uint32{1}},
-		"an unreadable block":                     {4, func(r recentRig) { r.medium.Latent(r.blockOffset(place+1), 1) }, []uint32{1}},
-		"a replaced block":                        {4, func(r recentRig) { r.lose(place + 1); r.committed(1, 1, 1) }, nil},
-		"a repaired block":                        {4, func(r recentRig) { r.lose(place + 1); r.all(fillOf(1, 2, 2, 0, 1, 1)) }, nil},
-		"an older version with the same checksum": {4, func(r recentRig) { stale(r, 1) }, []uint32{0, 1, 2, 3}},
-		"likewise, beside a later write": {4, func(r recentRig) {
+		"a corrupt block": {4, func(r recentRig) { r.lose(place + 1) }, []uint32{1}},
+		"an unreadable block": {
+			4, func(r recentRig) { r.medium.Latent(r.blockOffset(place+1), 1) }, []uint32{1}},
+		"a replaced block": {
+			4, func(r recentRig) { r.lose(place + 1); r.committed(1, 1, 1) }, nil},
+		"a repaired block": {
+			4, func(r recentRig) { r.lose(place + 1); r.all(fillOf(1, 2, 2, 0, 1, 1)) }, nil},
+		"an older version with the same checksum":       {4, func(r recentRig) { stale(r, 1) }, []uint32{0, 1, 2, 3}},
+		"during a resync, which may have written there": {4, func(r recentRig) { r.held(1); stale(r, 1) }, nil},
+		"an older version beside a later write": {4, func(r recentRig) {
 			r.committed(1, 2, 1)
 			stale(r, 99)
 		}, []uint32{0, 1, 3}},
@@ -210,6 +237,45 @@ func TestWhichBlocksOfAChangedLongWriteAreLost(t *testing.T) {
 	}
 }
 
+func TestAnIntactDiskIsOpenedWithoutWritingPages(t *testing.T) {
+	r := newRecentRig(t)
+	before := contents(r.medium, r.pageOf(0), 8192)
+	if r.open(); !slices.Equal(contents(r.medium, r.pageOf(0), 8192), before) {
+		t.Error("the page was written again")
+	}
+}
+
+// Each region costs a hard disk a seek.
+func TestHowManyRecentRegionsAreVerified(t *testing.T) {
+	dev := &watchedDevice{Device: New(320<<20, 1)}
+	r := recentRig{rig: rigWith(t, dev, store.Config{Format: store.FormatBlank}), medium: dev.Device}
+	r.all(shardsOf(extents(1, 300)...))
+	for region := range uint32(300) {
+		r.all(fillIn(otherExtent, fillOf(1, 1, 1, region, 0, 1)))
+	}
+	r.pass(2500 * time.Millisecond)
+	r.lose(4*whole, 303*whole)
+	for i, want := range [][]uint32{{0}, {0, 299 * whole}} {
+		r.config.HardDisk, dev.prefetched = i == 0, nil
+		if r.open(); !slices.Equal(r.reported(1), want) || (dev.prefetched == nil) != r.config.HardDisk {
+			t.Errorf("hard disk: %t; blocks %v, %d prefetches", i == 0, r.reported(1), len(dev.prefetched))
+		}
+	}
+}
+
+func TestAnOutdatedBlockStaysBadWhenTheListHasForgottenIt(t *testing.T) {
+	r := newRecentRig(t)
+	overwrite(r.medium, r.blockOffset(5), data(1, 99, 5))
+	r.reopen()
+	for range 2 {
+		r.committed(2, 0, 1)
+		r.rest()
+		r.now += int64(time.Minute)
+	}
+	r.reopen()
+	r.expectBad(1, 3, 5)
+}
+
 func TestARepairIsAwaitedForMinutes(t *testing.T) {
 	r := newRecentRig(t)
 	r.lose(5)
@@ -219,7 +285,7 @@ func TestARepairIsAwaitedForMinutes(t *testing.T) {
 		r.pass(10 * time.Second)
 	}
 	r.lose(600) // the list forgets the other regions in time
-	r.committed(2, 0, 1)
+	r.committed(1, 6, 1)
 	r.pass(3 * time.Second)
 	if r.open(); !slices.Equal(r.reported(1), []uint32{5}) {
 		t.Errorf("blocks %v are reported", r.reported(1))

@@ -160,6 +160,10 @@ func TestWhichStartsFindADiskDamaged(t *testing.T) {
 		"a record of an unknown epoch":  {nil, raid.ReqStart{Envelope: next}, true},
 		"a commit in a void epoch":      {nil, raid.ReqStart{Envelope: next, Hist: endedAt(0)}, true},
 		"forced":                        {fence, raid.ReqStart{Envelope: next, Hist: endedAt(2), Forced: true}, false},
+		"a void epoch without commits": {func(r *rig) { r.all(&raid.ReqDelete{}); r.epoch[1] = 0; r.create(1) },
+			raid.ReqStart{Envelope: next, Hist: endedAt(0)}, false},
+		"a record from before the history": {func(r *rig) { r.takeover(1, 1, endedAt(2), 2) },
+			raid.ReqStart{Envelope: raid.Envelope{Epoch: 3}, Hist: []raid.HistRange{epochs(2, 2, 2)}}, false},
 		"forced, with a lost shard": {nil,
 			raid.ReqStart{Envelope: next, Hist: endedAt(2), Forced: true, Shards: missing}, false},
 	} {
@@ -209,8 +213,12 @@ func TestWhichShardsARequestLeaves(t *testing.T) {
 	}{
 		"unnamed shards go":        {shardsOf(), 4, raid.RepShards},
 		"a later generation stays": {&raid.ReqShards{Shards: rigShards, Gen: 1}, 5, raid.RepShards},
-		"no shard is named":        {&raid.ReqShards{Gen: 2}, 0, raid.RepShards},
-		"only a growth is left":    {&raid.ReqShards{Gen: 1}, 1, raid.RepShards},
+		"it stays beside a new shard": {
+			&raid.ReqShards{Shards: slices.Concat(rigShards, one), Gen: 1}, 7, raid.RepShards},
+		"a new volume": {
+			&raid.ReqMake{Envelope: raid.Envelope{Vol: 9}, Shards: one, New: true}, 8, raid.RepShards},
+		"no shard is named":     {&raid.ReqShards{Gen: 2}, 0, raid.RepShards},
+		"only a growth is left": {&raid.ReqShards{Gen: 1}, 1, raid.RepShards},
 		"a state from before the fence": {
 			&raid.ReqShards{Envelope: older, Shards: rigShards, Gen: 2}, 6, raid.RepShards},
 		"a state from before the start":  {&raid.ReqShards{Gen: 2, Active: 1}, 6, raid.RepShards},
@@ -345,5 +353,34 @@ func TestAcknowledgementsOfPeersAreLoggedOnlyWhenTheyChange(t *testing.T) {
 		if got := r.want(&raid.ReqFence{}, raid.RepReport).Report.PeerAcks; !slices.Equal(got, want) {
 			t.Errorf("the disk reports %v", got)
 		}
+	}
+}
+
+func TestARepeatedRequestForShardsNeedsNoGroup(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	arrival := &raid.ReqMake{Envelope: raid.Envelope{Vol: 2, Epoch: 3}, Shards: rigShards, New: true}
+	for _, q := range []raid.DiskRequest{shardsOf(otherExtent), arrival} {
+		r.want(q, raid.RepShards)
+		if out := r.post(q); countOf(out, raid.RepShards) != 1 {
+			t.Errorf("%T: %+v", q, out)
+		}
+	}
+}
+
+// That format would need a long time to make its pages.
+func TestAForcedStartMakesNoShardInTheFirstFormat(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	r.want(&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2}, Forced: true, Shards: extents(0, 4, 1)}, raid.RepStarted)
+	if used := r.disk.Status().RegionsUsed; used != 4 {
+		t.Errorf("%d MiB are allocated", used)
+	}
+}
+
+func TestScansOfRegionsAreAnsweredInOrder(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{Format: store.FormatBlank, AtOnce: 2})
+	r.all(shardsOf(otherExtent))
+	out := slices.Concat(r.all(&raid.ReqRegions{Gen: 1}), r.all(&raid.ReqRegions{Extent: 1, Gen: 1}), r.pass(1e9))
+	if len(out) != 2 || out[0].Extent != 0 {
+		t.Errorf("%+v", out)
 	}
 }

@@ -178,7 +178,7 @@ func TestWhichRequestsWaitForWriteBack(t *testing.T) {
 		r.committed(1, 5, 1)
 		r.apply()
 		r.committed(1, 5, 1)
-		r.all(r.prepare(1, 9, 1))
+		r.all(r.prepare(1, 5, 5))
 		r.all(r.prepare(2, 9, 1))
 		r.aside()
 		if r.post(c.request); (r.disk.Status().Applied == 2) != c.waits {
@@ -307,5 +307,62 @@ func (r *rig) nextFill() *store.SyncJob {
 			return job
 		}
 		r.finishAfter(job, 0)
+	}
+}
+
+func TestALastFillWaitsForCheckpointsOnlyIfItEndsAResync(t *testing.T) {
+	for name, c := range map[string]struct {
+		filled      bool
+		blocks      uint32
+		checkpoints uint64
+	}{
+		"after other fills": {true, 0, 2},
+		"nothing was stale": {false, 0, 0},
+		"it has a block":    {true, 1, 0},
+	} {
+		dev := memory()
+		r := rigWith(t, dev, store.Config{})
+		if c.filled {
+			r.all(partOf(1, 5, 1))
+		}
+		before, last := r.disk.Status().Checkpoints, fillOf(1, 5, 5, 0, 0, c.blocks)
+		last.Resync, last.Last = true, true
+		r.want(last, raid.RepFilled)
+		made := r.disk.Status().Checkpoints - before
+		if r.crash(dev); made != c.checkpoints || r.disk.Inspect(nil)[0].Base != 5 {
+			t.Errorf("%s: after %d checkpoints: %+v", name, made, r.disk.Inspect(nil))
+		}
+		r.expect(1, 5, 0, raid.Seq(5*c.blocks))
+	}
+}
+
+func TestBackgroundWritesFillsOfAResyncFirst(t *testing.T) {
+	r := rigWith(t, memory(), store.Config{})
+	r.committed(1, 600, 1)
+	r.post(partOf(1, 5, 0))
+	job := r.aside()
+	if out := r.disk.EndSync(job, job.Run()); countOf(out, raid.RepFilled) != 1 {
+		t.Errorf("%+v", out)
+	}
+}
+
+func TestWhichRequestsWaitForARegionThatMoves(t *testing.T) {
+	for name, c := range map[string]struct {
+		request raid.DiskRequest
+		waits   bool
+	}{
+		"a repair of another region": {fillOf(1, 2, 2, 1, 0, 1), false},
+		"a repair of another volume": {fillOf(2, 1, 1, 0, 9, 1), false},
+		"a Start that voids a write": {&raid.ReqStart{Envelope: raid.Envelope{Epoch: 2}, Hist: endedAt(1)}, true},
+	} {
+		r := rigWith(t, memory(), longFormat)
+		r.create(2)
+		r.committed(1, 0, whole)
+		r.committed(2, 0, 1)
+		r.all(r.prepare(1, 600, 1))
+		r.placing()
+		if r.post(c.request); (r.disk.Status().Moved == 1) != c.waits {
+			t.Errorf("%s: %+v", name, r.disk.Status())
+		}
 	}
 }

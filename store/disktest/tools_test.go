@@ -33,13 +33,15 @@ func TestWhatOccupiesADevice(t *testing.T) {
 		"md 1.2": {size, 4096, md, "Linux md"},
 		"bcache": {
 			size, 4120, "\xc6\x85\x73\xf6\x4e\x1a\x45\xca\x82\x65\xf5\x7f\x48\xba\x6d\x81", "bcache"},
-		"a first superblock":  {size, 0, "CLADEDSK", "damaged superblocks"},
-		"a second superblock": {size, 4096, "CLADEDSK", "damaged superblocks"},
-		"one byte of an MBR":  {size, 510, "\x55", "unknown data"},
-		"its other byte":      {size, 511, "\xaa", "unknown data"},
-		"ZFS, big-endian":     {size, size - 4096, "\x00\x00\x00\x00\x00\xba\xb1\x0c", "ZFS"},
-		"a tiny device":       {4096, 0, "", ""},
-		"a MiB":               {1 << 20, 0, "", ""},
+		"a first superblock":            {size, 0, "CLADEDSK", "damaged superblocks"},
+		"a second superblock":           {size, 4096, "CLADEDSK", "damaged superblocks"},
+		"one byte of an MBR":            {size, 510, "\x55", "unknown data"},
+		"its other byte":                {size, 511, "\xaa", "unknown data"},
+		"ZFS, big-endian":               {size, size - 4096, "\x00\x00\x00\x00\x00\xba\xb1\x0c", "ZFS"},
+		"DDF":                           {size, size - 512, "\xde\x11\xde\x11", "DDF"},
+		"data where a journal would be": {32 << 20, 8192 + 2<<20, "neither a group nor a label", ""},
+		"a tiny device":                 {4096, 0, "", ""},
+		"a MiB":                         {1 << 20, 0, "", ""},
 	} {
 		dev := New(c.size, 1)
 		overwrite(dev, c.at, []byte(c.bytes))
@@ -162,6 +164,8 @@ func TestDisksAreFoundInPartitions(t *testing.T) {
 	corrupt := formatted.Clone(1)
 	corrupt.Rot(1<<20+512, 512)
 	corrupt.Rot(1<<20+4096+512, 512)
+	unpartitioned := memory()
+	newRig(t, unpartitioned)
 	valid := gpt(512, 2, 128, first, last)
 	for name, c := range map[string]struct {
 		dev         *Device
@@ -176,6 +180,7 @@ func TestDisksAreFoundInPartitions(t *testing.T) {
 		"corrupt superblocks":     {corrupt, valid, true, true},
 		"unreadable superblocks":  {unreadable, valid, false, false},
 		"a blank partition":       {memory(), valid, false, false},
+		"the whole device":        {unpartitioned, mbr("\x55\xaa", 0, testBytes/512), false, false},
 		"half a signature":        {formatted, mbr("\x55\x00", first, sectors), false, false},
 		"its other half":          {formatted, mbr("\x00\xaa", first, sectors), false, false},
 		"MBR beyond the end":      {formatted, mbr("\x55\xaa", first, 2*sectors), false, false},
@@ -296,8 +301,12 @@ func TestWhatCanBeSalvagedWithoutSuperblocks(t *testing.T) {
 			r.medium.Erase(0, 8192)
 			remains := store.FindRemains(r.medium)
 			repair, err := remains.Plan(r.medium, c.known)
+			holdings, unknown := remains.Holdings(r.medium)
 			if remains.Disk != 0 { // otherwise only the cluster knows which disk it is
-				_, err = remains.Holdings(r.medium)
+				err = unknown
+			}
+			if (holdings == nil) != (unknown != nil) {
+				t.Errorf("it holds %v: %v", holdings, unknown)
 			}
 			if !errors.Is(err, c.want) || remains.UUID != ID.UUID {
 				t.Fatalf("%+v: %v, want %v", remains.Identity, err, c.want)
@@ -307,6 +316,9 @@ func TestWhatCanBeSalvagedWithoutSuperblocks(t *testing.T) {
 			}
 			if err := repair.Write(r.medium); err != nil || !repair.Whole || repair.Identity != ID {
 				t.Fatalf("%+v: %v", repair, err)
+			}
+			if len(r.medium.pending) > 0 {
+				t.Error("the repair is not durable")
 			}
 			r.reopen()
 			r.expect(1, 2, 5, 1)
@@ -351,6 +363,28 @@ func TestAWipeReachesAJournalFarFromTheHead(t *testing.T) {
 	}
 }
 
+func TestOnlyWhatIsNotBlankIsCleared(t *testing.T) {
+	blank, unreadable := memory(), memory()
+	unreadable.Latent(3<<20, 1)
+	if err := errors.Join(store.Wipe(blank), store.Wipe(unreadable)); err != nil || unreadable.Ops() != blank.Ops()+1 {
+		t.Errorf("%d writes to a blank device, %d with a bad sector: %v", blank.Ops(), unreadable.Ops(), err)
+	}
+	r := newRig(t, blank)
+	overwrite(blank, testBytes-512, []byte("no table"))
+	if r.open(); string(contents(blank, testBytes-512, 8)) != "no table" {
+		t.Error("opening the disk has cleared its last sector")
+	}
+}
+
+// Writes to a part of a file that was never written are slower, and cannot be started.
+func TestFormatPrewritesTheJournal(t *testing.T) {
+	plain, prewriting := memory(), &flakyDevice{memory(), 1 << 30}
+	err := errors.Join(store.Format(plain, ID, smallJournal), store.Format(prewriting, ID, smallJournal))
+	if err != nil || prewriting.Ops() != plain.Ops()+1 {
+		t.Errorf("%d operations, and %d without: %v", prewriting.Ops(), plain.Ops(), err)
+	}
+}
+
 func TestFinishingAFormatDoesNotSearchTheJournal(t *testing.T) {
 	var reads [2]int
 	for i, finish := range []func(device.Device, store.Identity) error{store.FinishFormat, store.SetIdentity} {
@@ -379,6 +413,14 @@ func TestASurveyTellsWhatTheJournalKnows(t *testing.T) {
 		"a damaged journal":     {func(r salvageRig) { r.all(r.prepare(1, 6, 1)); r.damageJournal() }, 1, true},
 		"an unreadable journal": {
 			func(r salvageRig) { r.committed(1, 6, 1); r.medium.Latent(r.lastGroup(), 1) }, 2, true},
+		"lost checkpoints": {func(r salvageRig) {
+			head := contents(r.medium, 0, r.areas().Journal.Offset)
+			for range 3 {
+				r.committed(1, 6, 1)
+				r.rest()
+			}
+			overwrite(r.medium, 0, head)
+		}, 4, true},
 		"a lost record": {func(r salvageRig) {
 			r.all(r.prepare(1, 6, 1))
 			at := r.lastGroup()

@@ -209,3 +209,49 @@ func TestAnAppendixLeavesOutWhatDoesNotFit(t *testing.T) {
 		t.Errorf("a malformed appendix brings %v", v.peerAcks.list)
 	}
 }
+
+func TestWriteBackThatViolatesAnInvariantFails(t *testing.T) {
+	records := func(d *Disk, extent uint32) *volume {
+		v, rec := d.vols.find(7), recordEntry(1, 0).rec
+		rec.Blocks[0].Extent = extent
+		v.push(&record{Record: rec, durable: true})
+		v.durable = 1
+		return v
+	}
+	changedMeanwhile := func(change func(v *volume)) func(d *Disk) error {
+		return func(d *Disk) error {
+			v := records(d, 0)
+			job, _ := d.applier.begin(1, false)
+			change(v)
+			d.endApply(job, nil, false)
+			return d.failed
+		}
+	}
+	for name, writeBack := range map[string]func(d *Disk) error{
+		"a record without a shard": func(d *Disk) error {
+			records(d, 9)
+			_, err := d.apply(1)
+			return err
+		},
+		"an uncommitted record, then another": func(d *Disk) error {
+			v := records(d, 0)
+			return d.applier.check(&applying{parts: []applyPart{{v: &volume{log: v.log}, n: 1}, {v: v, n: 1}}})
+		},
+		"a block beyond the disk, then another": func(d *Disk) error {
+			return d.applier.check(&applying{puts: []put{{chunk: 99}, {}}})
+		},
+		"a shard beyond the disk": func(d *Disk) error {
+			return d.redoShards(&entry{vol: 7, shards: []shard{{ShardRef: raid.ShardRef{Regions: 1}, chunk: 99}}})
+		},
+		"the record has gone":   changedMeanwhile(func(v *volume) { v.log = nil }),
+		"another has its place": changedMeanwhile(func(v *volume) { v.log[0] = new(*v.log[0]) }),
+	} {
+		d, dev := twoCheckpoints(t)
+		writes := dev.writes
+		var err error
+		rule.WithoutAssertions(func() { err = writeBack(d) })
+		if err == nil || dev.writes > writes {
+			t.Errorf("%s: %v, after %d writes", name, err, dev.writes-writes)
+		}
+	}
+}
