@@ -255,3 +255,32 @@ func TestWriteBackThatViolatesAnInvariantFails(t *testing.T) {
 		}
 	}
 }
+
+func TestAnInterruptedCheckpointCountsIfItsSuperblockWasWritten(t *testing.T) {
+	d, _ := twoCheckpoints(t)
+	seq := d.super.seq
+	d.saved.cut(d.jrn.head)
+	if err := errors.Join(d.saved.writeImage(0), d.saved.make(0)); err != nil || d.super.seq != seq+2 {
+		t.Errorf("superblock %d follows %d: %v", d.super.seq, seq, err)
+	}
+}
+
+func TestAShardInTooManyPiecesEndsLongWrites(t *testing.T) {
+	_, dev := twoCheckpoints(t)
+	d := MustOpen(t, dev, Config{Format: FormatLong})
+	d.vols.find(7).shards = append(d.vols.find(7).shards, shard{pieces: make([]piece, piecesMax)})
+	if says := d.Usage().Twice; !strings.Contains(says, "too fragmented") {
+		t.Errorf("the disk says %q", says)
+	}
+}
+
+func TestTheEndOfADisplacedBackupLeavesItsSuccessorAlone(t *testing.T) {
+	d, _ := twoCheckpoints(t)
+	displaced, _ := d.BeginCopy([]byte{1})
+	d.saved.spaceAfterImage(0, int(d.super.imageBytes))
+	next, _ := d.BeginCopy([]byte{2})
+	d.EndCopy(displaced, errMedium)
+	if space := d.saved.spaceAfterImage(uint32(next.which), 0); space == int(d.super.imageBytes) {
+		t.Error("a checkpoint may overwrite the backup")
+	}
+}

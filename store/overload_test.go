@@ -290,3 +290,213 @@ func TestAFullJournalGetsLargerPiecesOfWriteBack(t *testing.T) {
 		}
 	}
 }
+
+// fill leaves no space in the journal, and none that could be freed.
+func (d loadedDisk) fill() { d.vols.pinned, d.jrn.fullAt = d.jrn.size, d.jrn.head.lsn }
+
+func (d loadedDisk) failNextWrite() {
+	dev := d.dev.(*flawedDevice)
+	dev.failingWrite = dev.writes + 1
+}
+
+func (d loadedDisk) fillWaits(s raid.Seq) {
+	d.applier.waiting = []resyncFill{{v: d.volume, e: entry{seq: s}, req: &raid.ReqFill{}}}
+}
+
+// Each of them logs an entry when its work is done.
+func TestLongRequestsEndOnlyIfTheJournalHasSpace(t *testing.T) {
+	for name, c := range map[string]struct {
+		state       func(d loadedDisk)
+		ends, fails bool
+		checkpoints uint64
+	}{
+		"it has space":    {loadedDisk.asIs, true, false, 0},
+		"it is full":      {loadedDisk.fill, false, false, 0},
+		"it can be freed": {func(d loadedDisk) { d.jrn.head.off += d.jrn.size * 13 / 16 }, true, false, 1},
+		"that fails": {
+			func(d loadedDisk) { d.jrn.head.off += d.jrn.size * 13 / 16; d.failNextWrite() }, false, true, 0},
+	} {
+		for _, resync := range []bool{false, true} {
+			d, ended := loaded(t, 1), false
+			if resync {
+				d.closing = closing{{Envelope: raid.Envelope{Vol: 7}, Last: true}}
+			} else {
+				d.space.jobs = []*freshJob{{vol: 8, finish: func(*Disk) { ended = true }}}
+			}
+			c.state(d)
+			before := d.saved.made
+			_, _, err := d.BeginBackground(1)
+			ended = ended || (resync && len(d.closing) == 0)
+			if ended != c.ends || errors.Is(err, errMedium) != c.fails || d.saved.made-before != c.checkpoints {
+				t.Errorf("%s, a resync: %t; ended: %t, %d checkpoints, %v",
+					name, resync, ended, d.saved.made-before, err)
+			}
+		}
+	}
+}
+
+func TestTheEndOfAResyncWaitsForTheNextGroupOrTheRunningCheckpoint(t *testing.T) {
+	for name, state := range map[string]func(d loadedDisk){
+		"the group is full": func(d loadedDisk) { d.jrn.log(entry{blocks: make([]raid.Block, 300)}) },
+		"a checkpoint runs": func(d loadedDisk) { d.jrn.head.off += d.jrn.size * 13 / 16; d.checkpointRuns() },
+	} {
+		d := loaded(t, 1)
+		d.closing = closing{{Envelope: raid.Envelope{Vol: 7}, Last: true}}
+		state(d)
+		if _, err := d.continueClosing(); err != nil || len(d.closing) != 1 || d.stats.Applied > 0 {
+			t.Errorf("%s: it has ended or blocked the disk: %v", name, err)
+		}
+	}
+}
+
+// The last job has written Fills, and further ones wait.
+func TestWhenRecordsGoBeforeTheNextFills(t *testing.T) {
+	for name, c := range map[string]struct {
+		sixteenths       int64
+		state            func(d loadedDisk)
+		wantsFills, runs bool // a sync would write them; the next job of write-back does
+	}{
+		"the journal has space": {2, loadedDisk.asIs, true, true},
+		"it is crowded":         {7, loadedDisk.asIs, false, false},
+		"write-back has paused": {7, func(d loadedDisk) { d.applier.pauseNs = 9 }, true, true},
+		"a hard disk's batch": {
+			2, func(d loadedDisk) { d.vols.hardDisk, d.vols.budget.batch.ns = true, 9e9 }, false, false},
+		"the record is newer": {7, func(d loadedDisk) { d.fillWaits(0) }, false, true},
+	} {
+		d := loaded(t, c.sixteenths)
+		d.fillWaits(5)
+		d.applier.lastWasResync = true
+		c.state(d)
+		wanted := d.SyncWanted()
+		job, _ := d.applier.begin(1, d.recordsFirst())
+		if runs := len(job.apply.resyncFills) > 0; wanted != c.wantsFills || runs != c.runs {
+			t.Errorf("%s: a sync would write the Fills: %t, write-back does: %t", name, wanted, runs)
+		}
+	}
+}
+
+func TestWhatANonBlockingHolderLeavesOfALoadedDisk(t *testing.T) {
+	d := loaded(t, 9)
+	d.inMemory()
+	d.Hurry(true)
+	d.jrn.log(entry{kind: entryCommit, vol: 7})
+	job := d.BeginSync()
+	if d.EndSync(job, job.Run()); !d.Left() || d.stats.Applied > 0 {
+		t.Errorf("it frees a crowded journal itself: %+v", d.stats)
+	}
+	d = loaded(t, 1)
+	if d.reads.queue.push(&raid.ReqRead{}); !d.Left() {
+		t.Error("nobody is to start a queued read")
+	}
+}
+
+// One page is left to write. A step of a slow disk is followed by a sync of its own.
+func TestWhatContinuesACheckpoint(t *testing.T) {
+	fills := func(err error) func(d loadedDisk) {
+		return func(d loadedDisk) {
+			d.fillWaits(5)
+			d.endSync(d.applier.beginResyncFills(), err)
+		}
+	}
+	next := func(d loadedDisk) { d.afterSync(phaseCut) }
+	for name, c := range map[string]struct {
+		event           func(d loadedDisk)
+		written, synced bool
+	}{
+		"a job of Fills":      {fills(nil), true, false},
+		"one that has failed": {fills(errMedium), false, false},
+		"a job of records": {
+			func(d loadedDisk) { job, _ := d.applier.begin(1, false); d.endSync(job, nil) }, false, false},
+		"left before it fails": {
+			func(d loadedDisk) { d.left.sync, d.failed = true, errMedium; d.runDeferred() }, false, false},
+		"it began in steps":    {func(d loadedDisk) { d.saved.cp.stepped = true; next(d) }, true, true},
+		"the disk is slow now": {func(d loadedDisk) { d.paced(); next(d) }, true, true},
+	} {
+		d := loaded(t, 1)
+		d.pages.touch(d.pages.changing(0, pageID{vol: 7, gen: 1}))
+		d.pages.begin()
+		d.saved.cp = &checkpoint{phase: phasePages, slice: 1}
+		if c.event(d); (len(d.pages.writing) == 0) != c.written || d.saved.flushAsked != c.synced {
+			t.Errorf("%s: %d pages are left; a sync is requested: %t", name, len(d.pages.writing), d.saved.flushAsked)
+		}
+	}
+}
+
+func TestWhatAHardDiskDoesAboutItsBacklog(t *testing.T) {
+	for name, c := range map[string]struct {
+		state func(d loadedDisk)
+		group bool
+	}{
+		"nothing":                   {loadedDisk.asIs, false},
+		"its budget is running out": {func(d loadedDisk) { d.vols.budget.wrote = true }, true},
+		"an owner waits for credit": {func(d loadedDisk) { d.volume.stream = 1 }, true},
+	} {
+		d := loaded(t, 1)
+		d.vols.hardDisk, d.vols.budget.total.ns = true, defaultReplayNs
+		parkRecord(d.volume, d.jrn.tail.lsn)
+		d.Tick(2 * keepAliveNs)
+		c.state(d)
+		if d.driveBacklog(); d.SyncWanted() != c.group {
+			t.Errorf("%s: a group is wanted: %t", name, d.SyncWanted())
+		}
+	}
+	d := loaded(t, 14)
+	d.vols.hardDisk = true
+	if head := d.jrn.head; d.copyBacklog() != nil || d.jrn.head != head {
+		t.Error("it copies records into a full journal")
+	}
+}
+
+func TestCopyingForwardStopsAtAFailedGroup(t *testing.T) {
+	for _, hardDisk := range []bool{false, true} {
+		d := loaded(t, 7)
+		d.vols.hardDisk, d.vols.pacing.on, d.volume.logged = hardDisk, !hardDisk, 0
+		d.jrn.log(entry{kind: entryCommit, vol: 7})
+		d.failNextWrite()
+		if err := d.copyBacklog(); !errors.Is(err, errMedium) {
+			t.Errorf("hard disk: %t; %v", hardDisk, err)
+		}
+	}
+}
+
+func TestWhatCountsTowardsTheTimeOfARecovery(t *testing.T) {
+	d := loaded(t, 1)
+	d.add(1)
+	d.Tick(2 * cacheNs)
+	if _, err := d.apply(applyBlocks); err != nil {
+		t.Fatal(err)
+	}
+	if pages := d.vols.pacing.replay.pages; pages != 1 { // the job has read it already
+		t.Errorf("%d requests for a page that two records change", pages)
+	}
+	d.vols.hardDisk = true
+	d.logFill(new([]raid.DiskReply), d.volume, &raid.ReqFill{Blocks: recordEntry(1, 0).rec.Blocks})
+	if d.vols.budget.total.blocks != 1 {
+		t.Error("a hard disk's budget lacks a repair")
+	}
+}
+
+func TestARecordNeverOvertakesAParkedOne(t *testing.T) {
+	d := loaded(t, 1)
+	d.volume.log[0].parking = parked
+	rec := recordEntry(1, 0).rec
+	rec.Seq, rec.Prev = 2, 1
+	d.doPrepare(nil, d.volume, &raid.ReqPrepare{Envelope: raid.Envelope{Epoch: 1}, Rec: rec})
+	if got := d.volume.from(parked); len(got) != 2 {
+		t.Errorf("%d records are parked", len(got))
+	}
+}
+
+func TestAReadThatWaitsForAFailingJobIsNotAnswered(t *testing.T) {
+	d := loaded(t, 1)
+	if _, err := d.applier.begin(1, false); err != nil {
+		t.Fatal(err)
+	}
+	d.failNextWrite()
+	if out := d.doRead(nil, d.volume, &raid.ReqRead{Gen: 1, Count: 1}); len(out) != 1 || out[0].Nack != raid.NackGone {
+		t.Errorf("%+v", out)
+	}
+	if _, err := d.apply(1); !errors.Is(err, errMedium) || d.stats.Applied > 0 || d.applier.job != nil {
+		t.Errorf("write-back continues: %v", err)
+	}
+}

@@ -290,3 +290,74 @@ func TestAJobOfWriteBackCountsAsFarAsItHasCome(t *testing.T) {
 		t.Errorf("%+v, %+v, %+v; progress at %d", half, stuck, rest, w.movedNs)
 	}
 }
+
+func TestALongWriteFollowsThePreviousRegionOfItsShard(t *testing.T) {
+	v := newVolume(1)
+	v.shards = []shard{{ShardRef: raid.ShardRef{Gen: 1, Regions: 2}, pieces: []piece{{0, 20}, {1, 5}}}}
+	for id, want := range map[regionID]uint64{
+		{shardID{gen: 1}, 1}: 21,
+		{shardID{gen: 1}, 9}: 0, // beyond the shard
+		{shardID{gen: 2}, 1}: 0, // of a deleted shard
+	} {
+		w := longWriter{super: &super{regions: 64}}
+		w.named, w.quarantined = [2]chunkSet{{0}, {0}}, chunkSet{0}
+		if got := w.newTarget(v, id).chunk; got != want {
+			t.Errorf("%+v gets chunk %d, want %d", id, got, want)
+		}
+	}
+}
+
+func TestOnlyBuffersOfUsualSizeAreKept(t *testing.T) {
+	large := make([]put, 0, 3*applyBlocks)
+	for name, a := range map[string]*applying{
+		"usual": {}, "puts": {puts: large}, "dead": {dead: large}, "in place": {inPlace: large},
+	} {
+		var p applier
+		if p.giveBack(a); (p.free != nil) != (name == "usual") {
+			t.Errorf("%s: the job's memory is kept: %t", name, p.free != nil)
+		}
+	}
+	p := page{changed: make([]blockPrint, raid.BlocksPerRegion)}
+	if new(recentPages).add(&p, 0); p.changed != nil {
+		t.Error("a clean page keeps memory for a whole region of changes")
+	}
+	var o overlay
+	for no := range uint32(restsMax + 2) {
+		versions := 2
+		if no == 0 {
+			versions = 2 + restShort
+		}
+		for range versions {
+			o.add(blockID{no: no}, image{rec: &record{}})
+		}
+	}
+	for no := range uint32(restsMax + 2) {
+		for id := (blockID{no: no}); o.of(id) != nil; {
+			o.drop(id, func(image) bool { return true })
+		}
+	}
+	if len(o.free) != restsMax || cap(o.free[0]) > restShort {
+		t.Errorf("the overlay keeps %d lists, the first for %d versions", len(o.free), cap(o.free[0]))
+	}
+}
+
+// The set of blank regions is longest if every other region was written.
+func TestTheSpaceForAnImageCoversTheWorstCase(t *testing.T) {
+	s := space{super: &super{version: formatBlank, regions: 4096}, vols: &volumes{}, long: &longWriter{}}
+	blank := chunkSet(slices.Repeat([]uint64{0x5555_5555_5555_5555}, 64))
+	image := blank.encode(encodeImage(&imageState{version: formatBlank}))
+	s.jobs = []*freshJob{{wipe: true, shards: make([]shard, 9)}}
+	if s.stateBytes(0, 0) != uint64(len(image)) {
+		t.Errorf("%d bytes for an image of %d", s.stateBytes(0, 0), len(image))
+	}
+	v := s.vols.add(1)
+	for chunk := uint64(1); chunk < 4096; chunk += 2 {
+		v.shards = append(v.shards, shard{ShardRef: raid.ShardRef{Regions: 1}, chunk: chunk})
+	}
+	s.super.imageBytes = s.stateBytes(0, 2)
+	for regions, fits := range map[uint32]bool{3: true, 4: false} {
+		if _, err := s.allot(1, []raid.ShardRef{{Regions: regions}}); (err == nil) != fits {
+			t.Errorf("a shard in %d pieces: %v", regions, err)
+		}
+	}
+}

@@ -162,7 +162,7 @@ func TestWhichFillsNeedTheChecksumsOfTheirRegion(t *testing.T) {
 	}
 }
 
-// manyPagesRig has written one block in each of 100 regions, and can cache 64 pages if small is set.
+// manyPagesRig has written a block in each of 100 regions. A small cache holds 64 pages.
 func manyPagesRig(t *testing.T, small bool) readRig {
 	dev := &watchedDevice{Device: New(128<<20, 1), slots: 100}
 	r := readRig{rigWith(t, dev, store.Config{Format: store.FormatBlank}), dev}
