@@ -142,6 +142,12 @@ func TestEitherPreviewShowsWhatBothHistoriesHaveWritten(t *testing.T) {
 	}
 }
 
+func TestADivergenceNamesTheNodesOfEachSide(t *testing.T) {
+	d := FindDivergence(newForkedCluster(t).found(0))
+	expect(t, "original", d.Original.Nodes, []string{"n1"})
+	expect(t, "restored", d.Restored.Nodes, []string{"n2", "n3"})
+}
+
 func TestOnlyFoundDisksAreErased(t *testing.T) {
 	c := newForkedCluster(t)
 	c.logs[2] = nil

@@ -169,6 +169,11 @@ func TestChooseFindsTheNewestMetadata(t *testing.T) {
 				{Where: "b", Copy: at(after(9, create(2, "new")), 300)},
 				{Where: "former", Copy: at(copyOf(old, 1), 100)},
 			}, err: ErrDrill},
+		{name: "a recovered cluster of which only a log is left", where: "log", volumes: []string{"db"},
+			sources: []Source{
+				{Where: "log", Log: logOf(t, anew, 1, 0)},
+				{Where: "former", Copy: at(after(9, create(2, "new")), 300)},
+			}},
 		{name: "two clusters",
 			sources: []Source{
 				{Where: "a", Copy: copyOf(old, 1)},
