@@ -245,3 +245,29 @@ func TestAMalformedGroupSnapshotIsNotBegun(t *testing.T) {
 	_, err := ParseSetID("0102")
 	expectError(t, "a short id", err, ErrInvalid)
 }
+
+// An owner frees the members of a deleted set, and keeps those of a set that it cannot account for.
+func TestSetsThatTheMetadataCannotKnowAreNotTakenForDeleted(t *testing.T) {
+	m := grouped(t)
+	before := m.s.Clone()
+	id := m.takeSet("a", SetManual)
+	expect(t, "a set that is newer than the metadata", before.Groups.Orphaned(1, id), true)
+	m.must(1, &SetDelete{Set: id})
+	expect(t, "a deleted set", m.s.Groups.Orphaned(1, id), false)
+
+	m = grouped(t)
+	m.s.Recoveries.Ancestors = []UUID{{2}} // recovered from a backup that predates groups
+	m.takeSet("b", SetManual)
+	expect(t, "a set of the lost cluster", m.s.Groups.Orphaned(1, id), true)
+}
+
+func TestAGroupSnapshotThatIsInUseBlocksOtherCommands(t *testing.T) {
+	m := grouped(t)
+	id := m.takeSet("a", SetManual)
+	export := showCmd(m.s, 9, 1)
+	export.Snapshot, export.SizeBytes = id.SnapshotID(1), 64<<20
+	m.all(export).refuses(&SetDelete{Set: id}, ErrInUse, "unexport that first")
+
+	m.begin("b", SetManual)
+	m.rejects(&GroupRollback{Set: id, Version: m.s.Groups.Group(1).Version, Name: "undo"}, ErrTaking)
+}

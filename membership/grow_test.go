@@ -169,3 +169,16 @@ func TestAGrowthFromAnOldSizeIsVoid(t *testing.T) {
 		t.Error("the growth is not taken back")
 	}
 }
+
+// A power cut can undo a growth until its epoch is activated.
+func TestHostsRelyOnANewSizeOnlyAfterItsActivation(t *testing.T) {
+	m := served(t).upgraded().all(&Grow{Vol: 1, SizeBytes: 3 << 30})
+	for _, d := range m.vol().Growth.Disks {
+		m.grown(d)
+	}
+	m.handOff()
+	expect(t, "size", m.vol().SizeBytes(), 3<<30)
+	expect(t, "before the activation", m.vol().ActivatedBytes(), 2<<30)
+	m.activate(1, 2, 3)
+	expect(t, "after it", m.vol().ActivatedBytes(), 3<<30)
+}

@@ -280,3 +280,25 @@ func TestAReleasedPartOfAPoolIsNotOrphaned(t *testing.T) {
 		t.Error("a shard of an epoch that the metadata does not know would be deleted")
 	}
 }
+
+// Disk 4 is not a member of the recovered volume, but has served it in epoch 5.
+func TestWhichShardsOfAFormerMemberAreOrphaned(t *testing.T) {
+	s := recoverState(t, 1, "db")
+	s.Volume(1).Data.Ver = 9
+	s = mustRecover(t, s, founding(2, map[byte]FoundVolume{1: {Fence: 5}, 2: {Fence: 5}}))
+	for name, c := range map[string]struct {
+		gen  uint64
+		kept bool
+	}{
+		"of a growth that the backup knew as planned": {9, true},
+		"of the volume's creation":                    {0, false},
+		"allocated by the recovered cluster":          {s.Volume(1).Data.Ver + 1, false},
+	} {
+		expect(t, name, s.Orphaned(4, &raid.Holding{Vol: 1, Gen: c.gen, Start: 5}), c.kept)
+	}
+}
+
+func TestAVolumeCreatedByAnotherClusterDoesNotImplicateOthers(t *testing.T) {
+	s := recoverState(t, 1, "db")
+	expect(t, "volumes", s.Elsewhere(4, Holdings{{Vol: 2, Start: 1 << 20}}), nil)
+}

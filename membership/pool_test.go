@@ -294,3 +294,35 @@ func TestASeparatingPoolNeverBecomesMoreCrowded(t *testing.T) {
 		}
 	}
 }
+
+// The last stage deletes shards, so each stage must be about the parts that the owner has emptied.
+func TestAPoolReleasesOnlyThePartsThatWereEmptied(t *testing.T) {
+	m := mapped(t)
+	for range 2 {
+		m.growPool()
+		m.commitGrowth()
+	}
+	stage := func(stage ShrinkStage, parts int) *ShrinkPool {
+		return &ShrinkPool{Vol: 1, Ver: m.vol().Data.Ver, Parts: parts, Stage: stage}
+	}
+	m.tries(verdicts{
+		"all parts":       {stage(ShrinkLeaving, 0), ErrInvalid},
+		"a skipped stage": {stage(ShrinkEmpty, 2), ErrInvalid},
+	})
+	late := stage(ShrinkEmpty, 2)
+	m.all(stage(ShrinkLeaving, 2)).tries(verdicts{
+		"the next stage":         {stage(ShrinkEmpty, 2), nil},
+		"abort":                  {stage(ShrinkNone, 2), nil},
+		"of an earlier attempt":  {late, raid.ErrVersion},
+		"a part that is in use":  {stage(ShrinkEmpty, 1), ErrInvalid},
+		"delete before emptying": {stage(ShrinkKnown, 2), ErrInvalid},
+	})
+}
+
+// A repetition would discard the writes since the first rollback.
+func TestARollbackAppliesOnce(t *testing.T) {
+	m := mapped(t)
+	c := &Rollback{Vol: 1, Epoch: m.vol().Data.Epoch}
+	m.all(c).rejects(c, raid.ErrVersion)
+	expect(t, "rollbacks", m.vol().Rollbacks(), 1)
+}

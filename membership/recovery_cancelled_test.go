@@ -34,6 +34,7 @@ func TestARecoveryForgetsAMigrationOnlyIfADiskHasDeletedItsDestination(t *testin
 	damaged := *edited(deleted, func(x *FoundVolume) { x.Damaged = true })
 	next, grown := migrating(2, 12, 12, 1, 2, 3), migrating(2, 1, 8, 1, 2, 3)
 	grown.InSyncList.Places.Extents = 2
+	without1 := migrating(2, 8, 8, 2, 3)
 	type disks = map[byte]FoundVolume
 	for name, c := range map[string]struct {
 		disks           disks
@@ -45,7 +46,7 @@ func TestARecoveryForgetsAMigrationOnlyIfADiskHasDeletedItsDestination(t *testin
 		"the disks have their shards": {disks{1: keeps, 2: keeps, 3: deleted}, false, false},
 		"an image from before it":     {disks{1: migrating(0, 1, 0, 1, 2, 3), 2: keeps, 3: deleted}, false, false},
 		"a disk without a list":       {disks{1: {Gen: 1}, 2: keeps, 3: deleted}, false, false},
-		"a stale disk lacks its own":  {disks{1: deleted, 2: migrating(2, 8, 8, 2, 3), 3: deleted}, false, false},
+		"a stale disk lacks its own":  {disks{1: deleted, 2: without1, 3: without1}, false, false},
 		"an unknown growth as well":   {disks{1: grown, 2: grown, 3: grown}, true, true},
 
 		// Disk 1 may have served the mirror alone, so the volume has to be forced.
@@ -79,11 +80,13 @@ func TestTheNextRecoveryDoesNotForceAVolumeNeedlessly(t *testing.T) {
 	type disks = map[byte]FoundVolume
 	all := func(x FoundVolume) disks { return disks{1: x, 2: x, 3: x} }
 	cancelled, copying := migrating(2, 1, 8, 1, 2, 3), migrating(2, 8, 8, 1, 2, 3)
+	outdated := migrating(1, 1, 8, 1, 2, 3)
+	outdated.Fence = 2
 	for name, c := range map[string]struct{ first, second disks }{
 		"too few disks are found":         {all(cancelled), disks{1: cancelled}},
 		"no disk has a list":              {all(cancelled), all(FoundVolume{})},
 		"the list names no migration":     {all(cancelled), all(migrating(2, 1, 0, 1, 2, 3))},
-		"the list is from a known epoch":  {all(cancelled), all(migrating(1, 1, 8, 1, 2, 3))},
+		"the list is from a known epoch":  {all(cancelled), all(outdated)},
 		"the list is from after recovery": {all(cancelled), all(migrating(3, 1, 8, 1, 2, 3))},
 		"the missing disk has returned":   {disks{2: copying, 3: copying}, all(copying)},
 	} {

@@ -125,6 +125,8 @@ func TestWhereARecoveryLooksForShards(t *testing.T) {
 
 		"parity was added":     {steps: steps{parity, backUp, start}, want: "2+2 on [[1 2 3 4] [1 2 3 4]], copies 0"},
 		"parity was not added": {steps: steps{parity, backUp, handOff}, want: unchanged},
+		"a migration has started instead": {steps: steps{parity, backUp, cancel, moveOne, start},
+			want: unchanged, loss: LossMoved},
 
 		"a new layout has cut over": {steps: steps{mirror, recode, backUp, start, cutOver},
 			want: "1+1 on [[4 5] [4 5]], copies 0"},
@@ -136,6 +138,7 @@ func TestWhereARecoveryLooksForShards(t *testing.T) {
 		"an unknown growth":              {steps: steps{backUp, grow, commit}, want: unchanged, loss: LossGrowth},
 		"another part of the pool was committed": {steps: steps{part, backUp, part, commit},
 			want: unchanged, loss: LossPool},
+		"the lists predate the pool": {steps: steps{lastList, part, commit, backUp}, want: grown},
 		"the disks still have an empty part": {steps: steps{part, commit, part, commit, shrink, backUp, handOff},
 			want: grown},
 	} {
@@ -166,16 +169,17 @@ func TestTheSourceDiskOfAFinishedMigrationIsNotMissed(t *testing.T) {
 // Raft has lost the entries after a migration was planned. The owner has fenced the disks of the
 // old placement, so it must not serve a different one in the same epoch.
 func TestAdoptingThePlacementOnTheDisksEndsTheEpoch(t *testing.T) {
+	const before, after = "2+1 on [[1 2 3] [1 2 3]], ", "2+1 on [[1 2 4] [1 2 4]], "
 	gen := moving(t).vol().Planned.Gen
 	for name, c := range map[string]struct {
 		places          raid.Places
 		want            string
 		planned, serves bool
 	}{
-		"the disks record none": {raid.Places{}, "2+1 on [[1 2 3] [1 2 3]], copies 0", true, true},
-		"nothing has started":   {raid.Places{Extents: 2}, "2+1 on [[1 2 3] [1 2 3]], copies 0", false, true},
-		"it has started":        {raid.Places{Extents: 2, Moving: gen}, "2+1 on [[1 2 3] [1 2 3]], copies 2", false, false},
-		"it has cut over":       {raid.Places{Extents: 2, Moved: gen}, "2+1 on [[1 2 4] [1 2 4]], copies 0", false, false},
+		"the disks record none": {raid.Places{}, before + "copies 0", true, true},
+		"nothing has started":   {raid.Places{Extents: 2}, before + "copies 0", false, true},
+		"it has started":        {raid.Places{Extents: 2, Moving: gen}, before + "copies 2", false, false},
+		"it has cut over":       {raid.Places{Extents: 2, Moved: gen}, after + "copies 0", false, false},
 	} {
 		m := moving(t)
 		m.handOff()

@@ -420,3 +420,14 @@ func TestALogCatchesUpWithItsDisks(t *testing.T) {
 		}
 	}
 }
+
+// Such a snapshot would leave Raft without voters, or make a node a member that has never joined.
+func TestALogDoesNotCatchUpWithoutAMembership(t *testing.T) {
+	s := recoverState(t, 1, "db")
+	backup := &Backup{State: s, Index: s.Applied + 5, Term: 2}
+	snapshot, _ := logOf(t, s, 1, 0).CatchUp(backup, 1)
+	expect(t, "from a backup without voters", snapshot != nil, false)
+	backup.Voters = []uint64{1}
+	snapshot, _ = (&Log{}).CatchUp(backup, 1)
+	expect(t, "an empty log", snapshot != nil, false)
+}

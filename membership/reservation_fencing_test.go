@@ -173,3 +173,14 @@ func TestWhichActionsMayRegisterOrOnlyReport(t *testing.T) {
 		}
 	}
 }
+
+func TestClearingAnNVMeReservationLeavesAnUnnamedAoEReservation(t *testing.T) {
+	m := reservable(t)
+	m.must(1, m.reservationOfZ(ReservationRegister))
+	w := *m.vol()
+	w.Control.Reserved = append(w.Control.Reserved, [6]byte{2, 1})
+	m.s.putVolume(&w)
+	m.must(1, &ClearReservation{Vol: 1, Seen: m.s.Applied})
+	expect(t, "registrants", m.vol().Access.Reservation.Registrants, nil)
+	expect(t, "reserved over AoE", m.vol().Control.Reserved, w.Control.Reserved)
+}

@@ -183,6 +183,20 @@ func TestUndeleteReadmitsNoHostThatWasFencedOrRemoved(t *testing.T) {
 	}
 }
 
+func TestUndeleteReadmitsNobodyAfterAllHostsWereDetached(t *testing.T) {
+	for name, access := range map[string]*VolumeAttach{
+		"attached to a host": {Vol: 1, Hosts: []string{"x"}},
+		"open to all":        {Vol: 1, Everybody: true},
+	} {
+		m := withHosts(t).withTrash()
+		m.change(access)
+		m.must(1, m.deletion(1))
+		m.change(&VolumeDetach{Vol: 1, Everybody: true})
+		m.change(&Undelete{Vol: 1})
+		expect(t, name+": admitted", m.vol().Access.Admits(macX), false)
+	}
+}
+
 func TestClonesEnterTheTrashFirstAndLeaveItLast(t *testing.T) {
 	m := grouped(t).withTrash()
 	m.must(1, &Grow{Vol: 3, SizeBytes: 1 << 30})
