@@ -284,3 +284,28 @@ func TestTheEndOfADisplacedBackupLeavesItsSuccessorAlone(t *testing.T) {
 		t.Error("a checkpoint may overwrite the backup")
 	}
 }
+
+// Giving up a page loses all other blocks of its region.
+func TestWhenWriteBackGivesUpUnreadableChecksums(t *testing.T) {
+	for name, c := range map[string]struct {
+		outage, longWrite bool
+		applied           uint64
+	}{
+		"a bad sector":                  {false, false, 1},
+		"an outage":                     {true, false, 0},
+		"an outage, after a long write": {true, true, 0},
+	} {
+		d := loaded(t, 1)
+		dev := d.dev.(*flawedDevice)
+		d.pages.forget(0)
+		if dev.unreadable = []int64{d.super.pageOffset(0, 0)}; c.outage {
+			dev.unreadable = append(dev.unreadable, 0, pageBytes)
+		}
+		if c.longWrite {
+			d.volume.log[0].long = []longRun{{n: 8}}
+		}
+		if _, err := d.apply(1); err != nil || d.stats.Applied != c.applied {
+			t.Errorf("%s: %d records are in place, %v", name, d.stats.Applied, err)
+		}
+	}
+}

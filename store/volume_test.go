@@ -361,3 +361,16 @@ func TestTheSpaceForAnImageCoversTheWorstCase(t *testing.T) {
 		}
 	}
 }
+
+// Each owner numbers its streams from 1. The block may have changed between the two epochs.
+func TestAFillThatEndsInALaterEpochVouchesForNoBlock(t *testing.T) {
+	for epoch, want := range map[raid.Epoch]int{1: 0, 2: 1} {
+		v := newVolume(1)
+		v.shards, v.start, v.stream = []shard{{ShardRef: raid.ShardRef{Gen: 1, Regions: 1}}}, 2, 1
+		v.held.begin()
+		fill := &raid.ReqFill{Envelope: raid.Envelope{Epoch: epoch, Stream: 1}, Gen: 1, Blocks: blockRuns(1, 1, 0)}
+		if v.held.note(v, &resyncFill{v, fillEntry(v, fill), fill}); len(v.held.given) != want {
+			t.Errorf("a Fill of epoch %d has brought blocks of %d regions", epoch, len(v.held.given))
+		}
+	}
+}

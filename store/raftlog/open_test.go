@@ -140,6 +140,7 @@ func TestVerifyChangesNothing(t *testing.T) {
 	if err := Verify(path + ".absent"); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no log: %v", err)
 	}
+	t.Chdir(t.TempDir()) // a copy must not end up in the source tree
 	t.Setenv("TMPDIR", path+".absent")
 	if err := Verify(path); !errors.Is(err, fs.ErrNotExist) {
 		t.Errorf("no directory for the copy: %v", err)
