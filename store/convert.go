@@ -1,6 +1,10 @@
 package store
 
-import "fmt"
+import (
+	"errors"
+	"fmt"
+	"slices"
+)
 
 // Formats of disks, for Config.Format and Disk.Convert. New disks have the first, which every
 // release reads.
@@ -9,6 +13,10 @@ const (
 	FormatBlank uint32 = formatBlank // from feature level 8 on
 	FormatLong  uint32 = formatLong  // from feature level 9 on
 )
+
+// convertCheckpointsMax is the number of checkpoints after which Convert gives up on a device that
+// still returns a superblock of the old format.
+const convertCheckpointsMax = 4
 
 // Convert brings the disk to a newer format, which earlier releases cannot read, and reports
 // whether it has that now. It takes a few syncs. While pages of shards are being made, or if there
@@ -50,7 +58,7 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 	if d.pages.blank == nil {
 		d.pages.blank = newChunkSet(d.super.regions)
 	}
-	for {
+	for written := 1; ; written++ {
 		if err := d.saved.write(d.clockNs); err != nil {
 			return false, d.fail(err)
 		}
@@ -58,8 +66,13 @@ func (d *Disk) Convert(format uint32) (done bool, err error) {
 		if err != nil {
 			return false, d.fail(fmt.Errorf("convert: %w", err))
 		}
-		if len(all) == 2 && all[0].version == all[1].version {
+		// Two checkpoints overwrite both superblocks, even if one of them cannot be read back.
+		old := slices.ContainsFunc(all, func(s *super) bool { return s.version != format })
+		if written >= 2 && !old {
 			break
+		}
+		if written == convertCheckpointsMax {
+			return false, d.fail(errors.New("convert: the device does not store the new superblocks"))
 		}
 	}
 	return finish()
