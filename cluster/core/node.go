@@ -251,11 +251,12 @@ func (n *Node) takeGroup() {
 					n.nodeRemoved(h.id)
 				}
 			}
-			for i := range n.group.State().Nodes {
-				n.nodeTermMoved(n.group.State().Nodes[i].ID)
-			}
 			for i := range n.group.State().Disks {
 				n.diskMoved(n.group.State().Disks[i].ID)
+			}
+			// Terms come last, because an owner takes a reconnected disk's node for alive.
+			for i := range n.group.State().Nodes {
+				n.nodeTermMoved(n.group.State().Nodes[i].ID)
 			}
 		}
 		if len(fx.Applied) > 0 || fx.Restored {

@@ -207,8 +207,12 @@ func TestAnOwnerDropsADiskImmediatelyWhenItIsKnownToBeGone(t *testing.T) {
 		event func(*rig)
 		want  raid.DiskSet
 	}{
-		"a local disk is closed":           {func(r *rig) { r.close(1) }, raid.DiskSet{2, 3}},
-		"its node's term has ended":        {func(r *rig) { r.endTerms(3) }, raid.DiskSet{1, 2}},
+		"a local disk is closed":    {func(r *rig) { r.close(1) }, raid.DiskSet{2, 3}},
+		"its node's term has ended": {func(r *rig) { r.endTerms(3) }, raid.DiskSet{1, 2}},
+		"a snapshot says that it has ended": {func(r *rig) {
+			r.silence(3)
+			r.restore(&membership.NodeDead{Node: 3, Term: 1})
+		}, raid.DiskSet{1, 2}},
 		"a snapshot moves no disk":         {func(r *rig) { r.restore(&membership.Barrier{}) }, raid.DiskSet{1, 2, 3}},
 		"a local disk only had its number": {func(r *rig) { r.close(2) }, raid.DiskSet{1, 2, 3}},
 	} {
@@ -285,6 +289,19 @@ func TestANodeReplacesItsLogOnlyWithTheStateThatItHasAskedFor(t *testing.T) {
 			m.Relay = &wire.Relay{From: 3, To: 1}
 			r.from(2, m)
 		}, false, 0},
+		"a state after the node has halted": {func(r *rig, s *membership.State) {
+			r.n.MeetHistory(r.now, &wire.History{Own: sideOf(s, 3)})
+			r.from(2, offer(s))
+		}, false, 0},
+		"the state of a peer that yields itself": {func(r *rig, s *membership.State) {
+			r.n.histories.estranged[2] = false
+			r.from(2, offer(s))
+		}, false, 0},
+		"a state that lacks acknowledged writes": {func(r *rig, s *membership.State) {
+			floor := membership.VolumeFloor{Vol: 1, Floor: raid.Floor{Epoch: 1, Seq: 9, Steps: 1}}
+			r.n.State().Recoveries.Floors = []membership.VolumeFloor{floor}
+			r.from(2, offer(s))
+		}, false, 0},
 		"other messages": {func(r *rig, _ *membership.State) { r.heartbeats() }, false, 0},
 		"a damaged state": {func(r *rig, s *membership.State) {
 			m := offer(s)
@@ -295,7 +312,9 @@ func TestANodeReplacesItsLogOnlyWithTheStateThatItHasAskedFor(t *testing.T) {
 			0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := following(t)
+			r := servedBy(t, 3)
+			r.release(1)
+			r.serveAt(1, 2) // epoch 1 has ended without a write
 			theirs := r.n.State().Clone()
 			theirs.Apply(theirs.Applied+2, r.encode(2, &membership.SetAutoDefragment{}))
 			r.must(&membership.Barrier{})
@@ -305,7 +324,7 @@ func TestANodeReplacesItsLogOnlyWithTheStateThatItHasAskedFor(t *testing.T) {
 			r.expect("it yields", r.logged(yieldedText) == 1, c.yields)
 			r.expect("rejected messages", r.n.Stats().BadPeer, c.rejected)
 			r.from(3, wire.PeerMessage{Request: &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 1}}})
-			r.expect("a third node may use its disk", len(r.out.Disk) > 0, !c.yields)
+			r.expect("a third node may use its disk", len(r.out.Disk) > 0, !c.yields && r.n.Divergence() == nil)
 			if c.yields {
 				r.n.MeetHistory(r.now, forgotten(r))
 				r.expect("its abandoned state halts it", r.n.Divergence() != nil, false)
