@@ -271,3 +271,15 @@ func TestAGroupSnapshotThatIsInUseBlocksOtherCommands(t *testing.T) {
 	m.begin("b", SetManual)
 	m.rejects(&GroupRollback{Set: id, Version: m.s.Groups.Group(1).Version, Name: "undo"}, ErrTaking)
 }
+
+func TestWhichSetsPreventTheDeletionOfAMember(t *testing.T) {
+	m := grouped(t)
+	set := m.takeSet("a", SetManual)
+	m.must(1, m.deletion(3)) // it is in no set
+	m.must(1, &GroupRollback{Set: set, Version: m.s.Groups.Group(1).Version, Name: "undo"})
+	undo := m.s.Groups.Group(1).Rollback.Undo.ID
+	m.all(&MemberRolledBack{Vol: 1, Undo: undo}, &MemberRolledBack{Vol: 2, Undo: undo}, &SetDelete{Set: set})
+	m.refuses(m.deletion(2), ErrInUse, "vm@undo")
+	m.must(1, &SetLose{Set: undo, Vol: 2})
+	m.must(1, m.deletion(2))
+}

@@ -118,3 +118,19 @@ func TestARecoveryNeedsANewIdentityAndANode(t *testing.T) {
 		expectError(t, name, err, ErrInvalid)
 	}
 }
+
+// Otherwise the recovered history would differ from the one that the disks have recorded.
+func TestRaftsOwnEntriesAreNoCommands(t *testing.T) {
+	s := recoverState(t, 1)
+	for name, change := range map[string]func(*raftpb.Entry){
+		"a new leader's empty entry": func(e *raftpb.Entry) { e.Data = nil },
+		"a change of voters":         func(e *raftpb.Entry) { e.Type = raftpb.EntryConfChangeV2.Enum() },
+	} {
+		l := logOf(t, s, 1, 1, &Barrier{})
+		change(l.Entries[0])
+		chosen, err := Choose([]Source{{Where: "log", Log: l}})
+		if expectError(t, name, err, nil); err == nil {
+			expect(t, name, bytes.Equal(chosen.Copy.State.Snapshot(), s.Snapshot()), true)
+		}
+	}
+}

@@ -30,7 +30,9 @@ func TestAReplicatedGroupKeepsItsOriginalMembers(t *testing.T) {
 	add := &ReplicationEdit{Version: 1, Join: "vm", GroupVersion: version,
 		Links: []Link{{ID: UUID{4}, Peer: peer.ID, Vol: 3, Group: LinkGroup{ID: UUID{8}, Members: 2, Added: true}}}}
 	m.refuses(add, ErrNotFound, "replication of group")
-	add.Links[0].Group.ID = group.ID
+	add.Links[0].Group = group // as if it were an original member
+	m.refuses(add, ErrNotFound, "replication of group")
+	add.Links[0].Group.Added = true
 	m.must(1, add)
 	m.refuses(&GroupRemove{Group: 1, Volumes: []raid.VolumeID{3, 2}}, ErrInUse, "stop --group vm")
 	m.must(1, &GroupRemove{Group: 1, Volumes: []raid.VolumeID{3}})
@@ -57,4 +59,12 @@ func TestAReplicaJoinsOnlyItsOwnGroup(t *testing.T) {
 	if g := m.s.Groups.Named("db"); !reflect.DeepEqual(g.Volumes, want) || len(m.s.Replication.GroupLinks(g)) != 2 {
 		t.Errorf("the replicas %v form the group %+v", want, g)
 	}
+}
+
+func TestNoMemberIsAddedToAReplicationThatIsNotRunning(t *testing.T) {
+	m := grouped(t)
+	peer := &Peer{ID: UUID{1}, Name: "dr", Key: Secret{1}}
+	link := Link{ID: UUID{4}, Peer: peer.ID, Vol: 3, Group: LinkGroup{ID: UUID{9}, Members: 2, Added: true}}
+	add := &ReplicationEdit{Peer: peer, Join: "vm", GroupVersion: m.s.Groups.Group(1).Version, Links: []Link{link}}
+	m.refuses(add, ErrNotFound, "replication of group")
 }

@@ -480,12 +480,13 @@ func TestNoVolumeIsMadeThatSnapshotsHaveNoRoomFor(t *testing.T) {
 	}
 	v := m.s.Volume(1)
 	v.known.packed = make([]byte, maxExtentBytes)
-	for _, b := range []Body{createCmd(2, 2, 1, 64), grow} {
+	replica := &ReplicationEdit{Replica: createCmd(2, 2, 1, 64)}
+	for _, b := range []Body{createCmd(2, 2, 1, 64), grow, replica, &Clone{}, &GroupClone{}, &GrowPool{}} {
 		if err := m.s.CheckSnapshotSize(b); !errors.Is(err, ErrNoSpace) {
 			t.Errorf("%s: %v", b.CommandType(), err)
 		}
 	}
-	for _, b := range []Body{back, &Delete{Vol: 1}} {
+	for _, b := range []Body{back, &Delete{Vol: 1}, &Grow{Vol: 9}, &ReplicationEdit{}} {
 		if err := m.s.CheckSnapshotSize(b); err != nil {
 			t.Errorf("%s: %v", b.CommandType(), err)
 		}
