@@ -230,3 +230,15 @@ func TestWhatEndsTheLoginOfAnIOQueue(t *testing.T) {
 		})
 	}
 }
+
+// The host has given up the first connection, which must not displace the one that it uses.
+func TestASlowLoginDoesNotReplaceANewerIOQueue(t *testing.T) {
+	w := newWorld(t)
+	p := w.enable(w.dial(0), w.adminConnect(web1), web1.Key)
+	slow := w.dial(0)
+	slow.expect(slow.send(p.ioConnect.Command()), nil)
+	p.io = w.dial(0)
+	p.io.login(p.ioConnect, web1.Key, nil)
+	same(t, nvme.Authenticate(slow.exchange, p.ioConnect, web1.Key), errClosed)
+	p.io.expect(p.sendRead(), nil)
+}

@@ -141,3 +141,33 @@ func TestASessionOfAnotherAttachmentIsNoRival(t *testing.T) {
 		})
 	}
 }
+
+func TestAStalledWinnerIsRefusedOnceAPeerHasAdmittedItsRival(t *testing.T) {
+	w, p := granted(t)
+	w.loginClone(0, nvme.ConnectInvalidHost)
+	p.admin.must(nvme.NewCommand(nvme.OpKeepAlive))
+	w.run(61 * second)
+	w.loginClone(1, nil)
+	again := w.enable(w.dial(0), w.adminConnect(web1), web1.Key)
+	w.dial(0).login(again.ioConnect, web1.Key, nvme.ConnectInvalidHost)
+}
+
+// A closed connection would make the host retry, instead of failing its I/O.
+func TestADetachedMachineGetsErrorsAlthoughAPeerReportsARival(t *testing.T) {
+	w, _ := granted(t)
+	w.Nodes[0].Silent = true
+	clone := w.loginClone(1, nil)
+	w.Nodes[0].Lagging = true
+	w.Volume.Attachments = nil
+	w.Publish()
+	w.Nodes[0].Silent = false
+	w.run(300 * ms)
+	clone.io.expect(clone.sendRead(), nvme.AccessDenied)
+}
+
+func TestAMachineKeepsItsPathsToSeveralNodes(t *testing.T) {
+	w, _ := granted(t)
+	standby := w.connect(web1, 1, 0)
+	w.run(300 * ms)
+	same(t, standby.io.closed, false)
+}
