@@ -241,3 +241,26 @@ func TestAnOwnerIgnoresAReleaseForAnotherEpoch(t *testing.T) {
 	r.pass(100 * ms)
 	r.expect("the volume has an owner", r.hasOwner(1), false)
 }
+
+func TestAMoveToTheTrashThatOutlastsItsRequestAnswersNoOther(t *testing.T) {
+	r := leading(t, 1)
+	r.must(&membership.SetTrashPeriod{Seconds: 60})
+	r.ask(deleting(1, ""))
+	r.ageRequests(adminTimeoutNs)
+	r.pass(ms)
+	permanent := r.ask(deleting(1, membership.DeleteSkipTrash))
+	r.release(1)
+	r.expect("it is in the trash", r.volume(1).Trash != nil, true)
+	r.expectReply(permanent, waits)
+}
+
+func TestADeletionThatHasTimedOutDelaysNoFailover(t *testing.T) {
+	r := leading(t, 1)
+	r.pass(100 * ms)
+	r.ask(deleting(1, ""))
+	r.ageRequests(adminTimeoutNs)
+	r.n.leader.deleting[0].until = r.now
+	r.pass(ms)
+	r.endTerms(3)
+	r.expect("the volume has an owner", r.hasOwner(1), true)
+}

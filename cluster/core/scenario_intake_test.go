@@ -155,6 +155,20 @@ func TestAClockThatIsInDoubtAnswersNothing(t *testing.T) {
 	}
 }
 
+// No other clock can tell whether the frame has waited through a pause.
+func TestASingleNodeDropsAFrameFromBeforeAClockJump(t *testing.T) {
+	l := runningLab(t, 1)
+	l.create(1, 1, 0)
+	s, owner := l.station(1), l.box(1)
+	s.put(1, 0, 1)
+	l.pass(100 * ms)
+	before := front.SANFrame{RxNs: l.now - ms, Data: s.write(1, 0, 2)}
+	owner.input(func(now int64) { owner.node.ClockJumped(now) })
+	owner.input(func(now int64) { owner.node.Frames(now, []front.SANFrame{before}) })
+	l.pass(50 * ms)
+	s.expectSector(1, 0, 1)
+}
+
 // TestAnInitiatorHasAtMostBufcntFramesQueued: the rest is dropped, and what is queued is answered.
 func TestAnInitiatorHasAtMostBufcntFramesQueued(t *testing.T) {
 	l := runningLab(t, 3)

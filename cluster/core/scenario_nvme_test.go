@@ -417,3 +417,29 @@ func TestDiscoveryListsItselfExceptToCladesHosts(t *testing.T) {
 		}
 	}
 }
+
+// The host retries immediately, instead of looking for another path.
+func TestAnNVMePathStaysAccessibleWhileTheClockIsInDoubt(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	owner := l.server(1)
+	p := owner.path(vol)
+	p.write(0, 1, nvme.Success)
+	owner.input(func(now int64) { owner.node.ClockJumped(now) })
+	read := p.io.send(nvme.NewIO(nvme.OpRead, nvme.Range{Count: 8}), nil)
+	expectSame(t, "the status of a read", p.io.await(read), nvme.InternalPathError)
+	l.pass(5 * ms)
+	p.mustRead(0, 1)
+}
+
+// The node may have been paused with the write in its socket, while the host was reset.
+func TestAnNVMeWriteIsNotExecutedAfterAClockJump(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
+	owner := l.server(1)
+	p := owner.path(vol)
+	p.write(0, 1, nvme.Success)
+	owner.input(func(now int64) { owner.node.ClockJumped(now) })
+	l.pass(5 * ms) // the voters have confirmed the lease
+	p.io.send(writeCommand(0, 2))
+	l.pass(50 * ms)
+	p.mustRead(0, 1)
+}

@@ -2,6 +2,7 @@ package core
 
 import (
 	"bytes"
+	"fmt"
 	"maps"
 	"testing"
 
@@ -330,4 +331,22 @@ func TestAnIdleVolumeStoresItsInSyncListAfterTheUpgrade(t *testing.T) {
 	r.pass(50 * ms)
 	fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
 	r.expect("the disk has a list", r.serve(fence).Report.InSyncList != nil, true)
+}
+
+// Disk 3 may hold the only copy of a write that the others have lost from their caches.
+func TestATakeoverAfterAPowerCutWaitsForADiskThatBootsLate(t *testing.T) {
+	for level, waits := range map[membership.Capability]bool{membership.CapSalvage - 1: false,
+		membership.CapSalvage: true} {
+		r := newRig(t, statetest.New(t, int(level), 3, 1))
+		r.serveAt(r.create(), 2)
+		r.release(1)
+		r.disconnect(3, true)
+		r.endTerms(3)
+		for _, d := range r.disks {
+			d.LoseTail(1)
+		}
+		r.must(r.takeover(1, 1))
+		r.pass(second)
+		r.expect(fmt.Sprint("it waits at level ", int(level)), !r.volume(1).Data.Active, waits)
+	}
 }
