@@ -27,6 +27,8 @@ func TestMutations(t *testing.T) {
 		"PASS_UNSURE":     "TestAPassedWriteGivesWayToOneThatCameHere",
 		"PASS_CLOSED":     "TestAfterPassingAWriteTheOldOwnerExecutesNoOther",
 		"PASS_CANCELLED":  "TestAfterPassingAWriteTheOldOwnerExecutesNoOther",
+		"PASS_OLD":        "TestAFrameFromBeforeTheTakeoverIsNotPassedOn",
+		"PASS_RETURNED":   "TestAVolumeThatReturnsDoesNotBothPassAndExecuteAWrite",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})
 }

@@ -15,6 +15,7 @@ type handoff struct {
 	beganNs int64 // at the old owner: since when it admits nothing; 0: it keeps the volume
 	overNs  int64 // at the old owner: when the next one had the volume; 0: long ago
 	passed  int   // frames that it has forwarded
+	freeNs  int64 // at the old owner: FreeNs at its own takeover
 
 	frames []earlyFrame // at the next owner: these frames
 	epoch  raid.Epoch   // at the next owner: the old owner's
@@ -60,9 +61,10 @@ func (fr *Front) ownerChanged(v *Volume) {
 }
 
 // forward gives a frame to the next owner of a volume that is being handed off, or just was. It
-// reports whether it did.
+// reports whether it did. A frame from before this node's own takeover is not forwarded, because
+// the previous owner may have executed it, and later ones after it (B: C31).
 func (fr *Front) forward(v *Volume, r *aoe.Request, f *SANFrame) bool {
-	if v.handoff.beganNs|v.handoff.overNs == 0 {
+	if v.handoff.beganNs|v.handoff.overNs == 0 || f.RxNs < v.handoff.freeNs {
 		return false
 	}
 	to := v.Conf.Handoff

@@ -231,3 +231,49 @@ func TestAFrameThatIsPassedTooLateCountsAsDropped(t *testing.T) {
 		t.Errorf("%+v", n.fr.Stats)
 	}
 }
+
+// The previous owner may have executed such a write, and a newer one after it (C31).
+func TestAFrameFromBeforeTheTakeoverIsNotPassedOn(t *testing.T) {
+	for name, c := range map[string]struct {
+		ageNs    int64
+		released bool
+		passed   int
+	}{
+		"from before, during the handoff": {20 * ms, false, 0},
+		"from before, after the handoff":  {20 * ms, true, 0},
+		"from after the takeover":         {5 * ms, true, 1},
+	} {
+		n := newNode(t)
+		n.moveTo(n.v, 2)
+		n.run(20 * ms)
+		n.moveTo(n.v, 1)
+		n.run(10 * ms)
+		n.handOff(2)
+		if c.released {
+			n.release(n.v)
+			n.v.FreeNs = 0 // as in package core, while another node owns the volume
+		}
+		n.sendLate(n.write(0, 1, 1), c.ageNs)
+		n.turn()
+		if len(n.passed) != c.passed {
+			t.Errorf("%s: %d frames are passed on", name, len(n.passed))
+		}
+	}
+}
+
+// The volume returns while its frames are still forwarded, and the next handoff applies together
+// with the takeover. The new owner has not begun that handoff when it is cancelled.
+func TestAVolumeThatReturnsDoesNotBothPassAndExecuteAWrite(t *testing.T) {
+	n := newNode(t)
+	n.handOff(2)
+	n.run(10 * ms)
+	n.release(n.v)
+	n.Must(1, &membership.Takeover{Vol: n.v.ID, Epoch: 2, Next: 3, Node: 1, Term: 1})
+	n.commit(&membership.Handoff{Vol: n.v.ID, Epoch: 3, Target: 2})
+	n.send(n.write(0, 8, 1))
+	n.handOff(0)
+	n.run(10 * ms)
+	if got := n.ask(n.write(0, 8, 1)); got != success || len(n.passed) > 0 {
+		t.Errorf("the retransmission ends with %s, and %d frames are passed on", got, len(n.passed))
+	}
+}

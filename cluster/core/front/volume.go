@@ -169,6 +169,8 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 		writtenBy
 	cfg.Scheduler = &fr.scheduler
 	v.strict = cfg.Strict
+	v.handoff.freeNs = v.FreeNs
+	v.handoff.overNs = 0 // otherwise it could forward a write, and then execute a newer one (A.4.9)
 	fr.scheduler.Classes.Of = fr.Known.classOf
 	v.Start(owner.New(cfg, v.Conf.Data, fr.now))
 	fr.cache.stale = true
