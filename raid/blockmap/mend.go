@@ -255,6 +255,15 @@ func (m *Map) revertEntry(item *mendItem) bool {
 	if k.lacks(m.head.parent) && m.treatAsUnreadable(*item) { // the table is unreadable
 		return true
 	}
+	// The block above comes first. If the walk ends at an unreadable block and this one is
+	// unreadable too, the other order would read them alternately and forever.
+	var above *block
+	if item.depth > 0 {
+		if above = m.loader.block(item.above); above == nil {
+			item.live = !m.loader.unreadable()
+			return !item.live
+		}
+	}
 	older := entry(0)
 	for gen := m.head.parent; gen != 0 && k.slot(gen) >= 0; gen = k.table[k.slot(gen)].Parent {
 		if gen == m.head.deleting {
@@ -265,8 +274,14 @@ func (m *Map) revertEntry(item *mendItem) bool {
 			if !m.loader.unreadable() {
 				return false
 			}
-			item.live = m.treatAsUnreadable(*item)
-			return true
+			if m.treatAsUnreadable(*item) {
+				return true
+			}
+			// The older entry serves even if a block at or below it is unreadable (MEND_BELOW).
+			if e := path[item.depth]; e == 0 || e == item.e {
+				item.live = false
+				return true
+			}
 		}
 		if path[item.depth] != item.e {
 			older = path[item.depth]
@@ -275,12 +290,9 @@ func (m *Map) revertEntry(item *mendItem) bool {
 	}
 	if item.depth == 0 {
 		m.head.root = older
-	} else if above := m.loader.block(item.above); above != nil {
+	} else {
 		above.setEntry(m.shape.index(item.depth-1, item.l), older)
 		m.change.touch(above)
-	} else {
-		item.live = !m.loader.unreadable()
-		return !item.live
 	}
 	item.e, item.live = older, false
 	return true

@@ -101,6 +101,28 @@ func init() {
 		}
 		return ""
 	}
+	// A block of the live tree was never stored, and the snapshot's first leaf is unreadable.
+	stories["MEND_BELOW"] = func(t testing.TB) (why string) {
+		for depth := range levelsMax {
+			s := newStraight(t, thin)
+			s.mustWrite(0, filled(1))
+			s.mustWrite(leafBlocks, filled(1))
+			leaf := s.pathTo(0)[levelsMax-1]
+			s.create("a")
+			s.mustWrite(1, filled(2))
+			s.create("b") // shares the leaf, so that lost entries cannot replace it
+			neverStored := s.pathTo(0)[depth]
+			s.owner.lost = map[uint64]bool{leaf: true}
+			s.salvage(map[uint64][]byte{neverStored: filled(0)})
+			if !s.unreadable(0) {
+				why += fmt.Sprintf("depth %d: a lost block is readable. ", depth)
+			}
+			if !bytes.Equal(s.read(0, leafBlocks*perBlock, raid.BlockBytes), filled(1)) {
+				why += fmt.Sprintf("depth %d: a block of the intact leaf has other data. ", depth)
+			}
+		}
+		return why
+	}
 	// The live volume was rolled back to b, and c still uses the block that a has written.
 	stories["MEND_SHARED"] = func(t testing.TB) string {
 		s := newStraight(t, thin)

@@ -18,7 +18,8 @@ var (
 		"LINK_PIN REPLICA_CLOSED DEMOTE_DRAIN POINT_ARRIVAL "+
 		allocationRules+
 		"RETAINED G2 G10 STOPPED_CHECKS MEND_BITMAP MEND_TABLE MEND_TREE MEND_LEAF MEND_SHARED MEND_RECOUNT "+
-		"MEND_UNKNOWN MEND_TWICE MEND_DELETION MEND_PARENT MEND_CHILDLESS MEND_BASE "+moveRules+" "+cloneRules,
+		"MEND_UNKNOWN MEND_BELOW MEND_TWICE MEND_DELETION MEND_PARENT MEND_CHILDLESS MEND_BASE "+
+		moveRules+" "+cloneRules,
 		"which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )
