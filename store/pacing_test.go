@@ -182,3 +182,58 @@ func TestAnOutageBeginsAgainAfterALongPause(t *testing.T) {
 		t.Errorf("%+v is not waited for from its first failure until a pause", o)
 	}
 }
+
+func TestHowLongADiskWaitsBeforeItCountsAsIdle(t *testing.T) {
+	for name, c := range map[string]struct {
+		pacing, saturated, hardDisk, streaming bool
+		want                                   int64
+	}{
+		"a quiet disk":               {pacing: true, want: idleNs},
+		"a saturated one":            {pacing: true, saturated: true, want: saturatedForNs},
+		"saturated, without pacing":  {saturated: true, want: idleNs},
+		"a hard disk":                {hardDisk: true, want: hardDiskIdleNs},
+		"a stream on a slow journal": {pacing: true, streaming: true, want: saturatedForNs},
+		"a stream, without pacing":   {streaming: true, want: idleNs},
+	} {
+		var d Disk
+		d.vols.hardDisk = c.hardDisk
+		d.vols.pacing = pacing{allowed: c.pacing, journal: speed(pageBytes)}
+		if c.saturated {
+			d.vols.load.saturated(0)
+		}
+		if c.streaming {
+			v := d.vols.add(7)
+			v.long.targets = map[regionID]*targetChunk{{}: {}}
+			v.activate()
+		}
+		if got := d.idleAfterNs(); got != c.want {
+			t.Errorf("%s: after %d ns, want %d", name, got, c.want)
+		}
+	}
+}
+
+func TestWhichGroupsMeasureTheJournalsThroughput(t *testing.T) {
+	for blocks, measured := range map[int]bool{1: false, measuredBytesMin / raid.BlockBytes: true} {
+		var d Disk
+		d.AllowPacing()
+		var g group
+		g.add(entry{kind: entryFill, blocks: blockRuns(1, blocks, 0)})
+		d.measureGroup(&g, sampleNs)
+		if got := d.vols.pacing.journal.bytesIn(sampleNs); (got != unmeasured) != measured {
+			t.Errorf("a group of %d blocks: the journal takes %d bytes in that time", blocks, got)
+		}
+	}
+}
+
+func TestARecoveryNeedsLongerForPagesThatHaveNotChangedRecently(t *testing.T) {
+	const requestNs = 1000
+	for unchangedNs, want := range map[int64]int64{cacheNs: 50, cacheNs + 1: 33} {
+		p := pacing{writeBack: rateMeter{last: work{ns: requestNs, requests: 1}}}
+		p.replay.blocksNs = requestNs
+		p.replay.countPage(unchangedNs)
+		p.checkpointBegins()
+		if got := p.replay.blocksShare; got != want {
+			t.Errorf("unchanged for %d ns: blocks take %d %% of the time, want %d", unchangedNs, got, want)
+		}
+	}
+}
