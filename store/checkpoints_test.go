@@ -309,3 +309,36 @@ func TestWhenWriteBackGivesUpUnreadableChecksums(t *testing.T) {
 		}
 	}
 }
+
+// Recovery may fall back by one checkpoint. An older one can refer to chunks that were reused.
+func TestTheJournalRevealsThatTwoCheckpointsAreLost(t *testing.T) {
+	for lost, damaged := range map[int]bool{1: false, 2: true} {
+		d := newSmallDisk(t, Config{})
+		d.checkpoint()
+		head := bytes.Clone(d.medium.b[:d.super.journalOffset()])
+		for range lost {
+			d.checkpoint()
+		}
+		d.write(0, 1)
+		copy(d.medium.b, head)
+		d.reopen()
+		if d.volume().damaged != damaged {
+			t.Errorf("%d lost checkpoints: damaged: %t", lost, !damaged)
+		}
+	}
+}
+
+func TestANewBackupTakesThePlaceOfADisplacedOne(t *testing.T) {
+	for _, written := range []int{2, 3} {
+		d, _ := twoCheckpoints(t)
+		var newest *FillJob
+		for range written {
+			newest, _ = d.BeginCopy([]byte{1})
+			d.EndCopy(newest, newest.Run())
+		}
+		d.saved.spaceAfterImage(uint32(newest.which), int(d.super.imageBytes))
+		if next, err := d.BeginCopy([]byte{2}); err != nil || next.which != newest.which {
+			t.Errorf("backup %d overwrites the only intact one: %v", written+1, err)
+		}
+	}
+}

@@ -35,10 +35,14 @@ func TestAConversionEndsDespiteABadSuperblock(t *testing.T) {
 		}
 		d.medium.unreadable = c.unreadable
 		d.medium.failingWrite = d.medium.writes + 100 // ends an endless loop
-		done, err := d.Convert(FormatLong)
+		done, err := d.Convert(FormatBlank)
 		if done != (c.want == nil) || !errors.Is(err, c.want) || errors.Is(err, errMedium) {
 			t.Errorf("%s: converted: %t, %v", name, done, err)
 		} else if done {
+			d.medium.unreadable = nil
+			if all, _ := readSupers(d.medium); len(all) != 2 || all[1].version != FormatBlank {
+				t.Errorf("%s: a superblock of the old format is left", name)
+			}
 			d.reopen()
 			d.expect(0, 1)
 		}

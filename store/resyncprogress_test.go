@@ -59,3 +59,27 @@ func TestOnlyAJournalWithStreamsTellsWhatIsHeld(t *testing.T) {
 		}
 	}
 }
+
+// The disk was last started in epoch 2.
+func TestWhatAVoidEpochSaysAboutADisk(t *testing.T) {
+	ownIsVoid := []raid.HistRange{{From: 1, To: 1, End: 3}, {From: 2, To: 3}}
+	laterIsVoid := []raid.HistRange{{From: 1, To: 2, End: 5}, {From: 3, To: 3}}
+	for name, c := range map[string]struct {
+		history          []raid.HistRange
+		epoch            raid.Epoch
+		commit           raid.Seq
+		givenUp, strayed bool
+	}{
+		"its own epoch is void":     {ownIsVoid, 4, 5, true, true},
+		"but it holds nothing":      {ownIsVoid, 4, 0, false, false},
+		"but no later epoch starts": {ownIsVoid, 2, 5, true, false},
+		"it has missed the epoch":   {laterIsVoid, 4, 5, false, false},
+	} {
+		v := &volume{start: 2, commit: c.commit}
+		givenUp := v.givenUp(&entry{epoch: c.epoch, seq: 9, hist: c.history})
+		strayed := v.strayed(&raid.ReqStart{Envelope: raid.Envelope{Epoch: c.epoch}, Hist: c.history})
+		if givenUp != c.givenUp || strayed != c.strayed {
+			t.Errorf("%s: its commits were discarded: %t, it has strayed: %t", name, givenUp, strayed)
+		}
+	}
+}

@@ -89,7 +89,7 @@ func TestARestoredPageKeepsTheChecksumsOfItsSurvivingVersion(t *testing.T) {
 	d := newSmallDisk(t, Config{Format: FormatBlank})
 	d.write(0, 1)
 	d.reopen()
-	copies := d.medium.b[d.super.pageOffset(0, 0):][:2*pageBytes]
+	copies := d.pageCopies()
 	first := slices.Clone(copies)
 	d.write(1, 1)
 	d.reopen()
@@ -101,5 +101,16 @@ func TestARestoredPageKeepsTheChecksumsOfItsSurvivingVersion(t *testing.T) {
 	d.expect(1, 2)
 	if bad := d.pages.badRuns(d.volume()); !slices.Equal(bad, []raid.BadRun(nil)) {
 		t.Errorf("it asks for a repair of %v", bad)
+	}
+}
+
+func TestASurveySkipsTheAcknowledgementsOfOtherDisks(t *testing.T) {
+	d := newSmallDisk(t, Config{})
+	write := d.next(0, 1)
+	write.PeerAcks = []raid.PeerAck{{Disk: 4, Seq: 9}}
+	d.do(write)
+	survey, err := ReadSurvey(d.medium)
+	if err != nil || len(survey.Volumes) != 2 || survey.Volumes[0].LastSeq != 1 {
+		t.Errorf("%+v, %v", survey, err)
 	}
 }

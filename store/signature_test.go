@@ -93,3 +93,12 @@ func TestADiskThatGdiskHasRepaired(t *testing.T) {
 		t.Errorf("a table is left:\n%s", out)
 	}
 }
+
+func TestABlockThatLooksLikeAPartitionTableIsNotCleared(t *testing.T) {
+	s := plannedSuper(t, 16<<20)
+	dev := newFlawedDevice(int(s.dataOffset(s.regions)))
+	copy(dev.b[dev.Size()-512:], tableMagic)
+	if err := clearBackupTable(dev, s); err != nil || dev.writes > 0 {
+		t.Errorf("%d writes to the last region, %v", dev.writes, err)
+	}
+}

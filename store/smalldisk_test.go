@@ -95,3 +95,17 @@ func (d *smallDisk) expect(no uint32, seq byte) {
 		d.t.Errorf("block %d begins with %v, want %d; damaged: %t", no, got[:min(len(got), 1)], seq, d.volume().damaged)
 	}
 }
+
+// pageCopies returns the place of both copies of the checksums of volume 7's first region.
+func (d *smallDisk) pageCopies() []byte {
+	return d.medium.b[d.super.pageOffset(d.volume().shards[0].at(0), 0):][:2*pageBytes]
+}
+
+// fill returns a Fill of the first blocks of region 0 as of the newest batch.
+func (d *smallDisk) fill(count uint32, value byte) *raid.ReqFill {
+	q := &raid.ReqFill{S: d.volume().endseq(), R: d.volume().endseq(), Gen: 1}
+	for no := range count {
+		q.Blocks = append(q.Blocks, raid.Block{Gen: 1, No: no, Data: filled(value)})
+	}
+	return q
+}
