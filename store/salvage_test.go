@@ -16,8 +16,8 @@ func TestASalvageUsesOnlyWholeImages(t *testing.T) {
 		harm func(d *smallDisk, newest, older int64)
 		want error
 	}{
-		"the newest is partly overwritten": {func(d *smallDisk, newest, _ int64) { d.medium.b[newest+fenceAt] = 9 }, nil},
-		"the older one is":                 {func(d *smallDisk, _, older int64) { d.medium.b[older+fenceAt] = 9 }, nil},
+		"the newest is corrupt": {func(d *smallDisk, newest, _ int64) { d.medium.b[newest+fenceAt] = 9 }, nil},
+		"the older one is":      {func(d *smallDisk, _, older int64) { d.medium.b[older+fenceAt] = 9 }, nil},
 		"both are": {func(d *smallDisk, newest, older int64) {
 			d.medium.b[newest+fenceAt], d.medium.b[older+fenceAt] = 9, 9
 		}, ErrSuperblock},

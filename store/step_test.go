@@ -72,7 +72,7 @@ func TestAReopenedDiskAcknowledgesNothingBeforeItsStart(t *testing.T) {
 // The regions of a damaged disk may have changed in any way, so its resync must begin again.
 func TestDamageDiscardsTheProgressOfAResync(t *testing.T) {
 	second := raid.Envelope{Epoch: 2}
-	history := []raid.HistRange{{From: 1, To: 1, End: 1}}
+	hist := []raid.HistRange{{From: 1, To: 1, End: 1}}
 	for name, c := range map[string]struct {
 		request raid.DiskRequest
 		durable bool // the journal records the request's verdict
@@ -80,8 +80,8 @@ func TestDamageDiscardsTheProgressOfAResync(t *testing.T) {
 	}{
 		"a new stream":                  {&raid.ReqStart{Envelope: raid.Envelope{Stream: 2}}, true, true},
 		"a new stream finds lost data":  {&raid.ReqStart{Envelope: raid.Envelope{Stream: 2}, Since: 9}, false, false},
-		"a new epoch":                   {&raid.ReqStart{Envelope: second, Hist: history, End: 1}, true, true},
-		"a new epoch finds lost data":   {&raid.ReqStart{Envelope: second, Hist: history, End: 1, Since: 9}, true, false},
+		"a new epoch":                   {&raid.ReqStart{Envelope: second, Hist: hist, End: 1}, true, true},
+		"a new epoch finds lost data":   {&raid.ReqStart{Envelope: second, Hist: hist, End: 1, Since: 9}, true, false},
 		"a takeover":                    {&raid.ReqFence{Envelope: second}, true, true},
 		"a takeover finds a lost fence": {&raid.ReqFence{Envelope: second, Since: 9}, true, false},
 	} {
