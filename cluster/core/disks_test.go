@@ -257,3 +257,12 @@ func TestRepairsAreProposedRarelyAndOnlyIfTheyCanApply(t *testing.T) {
 	s.FeatureLevel, s.Disks = membership.MaxFeatureLevel, s.Disks[:2]
 	expectSame(t, "for a removed disk", len(found.due(s, 20*second)), 0)
 }
+
+func TestAnOrphanedVolumeIsListedOnce(t *testing.T) {
+	r := twoDisks(t)
+	r.recoverCluster()
+	another := forgottenGrowth
+	another.Gen++
+	r.open(4, forgottenGrowth, another)
+	r.expect("orphaned volumes", r.n.UnknownOn(4), "[1]")
+}

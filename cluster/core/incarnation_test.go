@@ -367,12 +367,17 @@ func TestAProcessOwnsNothingUntilItsTermIsDurable(t *testing.T) {
 	r.n.PeerUp(r.now, 2)
 	r.heartbeats()
 	r.replicate(r.pending[0])
-	r.replicate(r.encode(2, &membership.Takeover{Vol: 1, Next: 1, Node: 1, Term: 2}))
 	r.take(r.n.Turn(r.now))
 	r.deliver()
+	r.replicate(r.encode(2, &membership.Takeover{Vol: 1, Next: 1, Node: 1, Term: 2}))
+	fx := r.n.Turn(r.now)
+	term := fx.Meta[0]
+	fx.Meta = nil // the write of the term is slow
+	r.take(fx)
+	r.settle()
 	r.expect("the owner in the state", r.volume(1).Data.Owner, 1)
 	r.expect("owners before the write", len(r.n.Owners(r.now)), 0)
-	r.settle()
+	r.n.MetaStored(r.now, term.ID)
 	r.expect("owners afterwards", len(r.n.Owners(r.now)), 1)
 }
 

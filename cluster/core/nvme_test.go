@@ -307,3 +307,15 @@ func TestAnNVMeHostDelaysAStopUntilItHasDisconnectedCleanly(t *testing.T) {
 		})
 	}
 }
+
+// Such a command does not prove that the node knows of a detach that precedes the barrier.
+func TestABarrierIgnoresACommandThatAppliesBeforeItsProposal(t *testing.T) {
+	r := newRig(t, threeNodes(t), listening)
+	r.stalled = true
+	r.propose(&membership.SetAutoDefragment{})
+	r.replicate(r.pending[0])
+	r.take(r.n.Turn(r.now))
+	r.n.nvme.Barrier(7)
+	r.deliver()
+	r.expect("it has passed", r.barrierPassed(), false)
+}

@@ -132,6 +132,10 @@ func TestAPreviousOwnerReportsWhatTheNextOneNeeds(t *testing.T) {
 			r.serveAt(1, 2)
 			r.pass(100 * ms)
 			r.expect("once the volume is served", len(r.lastHeartbeat(2).Volumes) > 0, c.event.Fence != 0)
+			r.release(1)
+			r.must(r.takeover(1, 3))
+			r.pass(50 * ms)
+			r.expect("in a later takeover", len(r.lastHeartbeat(2).Volumes) > 0, c.event.Fence != 0)
 		})
 	}
 }

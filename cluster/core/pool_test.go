@@ -69,8 +69,14 @@ func TestWhenAPoolGrows(t *testing.T) {
 				r.pass(ns)
 				r.expect("plans", len(proposals[*membership.GrowPool](r)), c.plans)
 			}
+			r.expect("it is short on disks with space", v.Map.Short(), false)
 		})
 	}
+}
+
+func growingOntoAMissingDisk(v *membership.Volume) {
+	extents := []raid.Extent{{Regions: 1, Shards: []raid.Placement{{Disk: 2}, {Disk: 3}, {Disk: 9}}}}
+	v.Growth = &membership.Growth{SizeBytes: 16 << 20, Gen: 99, Extents: extents, Disks: raid.DiskSet{2, 3, 9}}
 }
 
 func TestAnOperatorsGrowthThatHangsGivesWayOnlyToAnUrgentPart(t *testing.T) {
@@ -87,11 +93,7 @@ func TestAnOperatorsGrowthThatHangsGivesWayOnlyToAnUrgentPart(t *testing.T) {
 			r := smallPool(t)
 			r.fill(c.blocks)
 			r.stalled = true
-			r.edit(1, func(v *membership.Volume) { // no node has disk 9
-				extents := []raid.Extent{{Regions: 1, Shards: []raid.Placement{{Disk: 2}, {Disk: 3}, {Disk: 9}}}}
-				v.Growth = &membership.Growth{SizeBytes: 16 << 20, Gen: 99, Extents: extents,
-					Disks: raid.DiskSet{2, 3, 9}}
-			})
+			r.edit(1, growingOntoAMissingDisk)
 			r.n.State().Disks = append(r.n.State().Disks, membership.Disk{ID: 9, State: membership.DiskFailed})
 			r.freeSpace(c.freeMiB)
 			r.forget()
@@ -123,7 +125,9 @@ func (r *rig) takeScheduledSnapshot() {
 	r.pass(400 * ms)
 }
 
-func (r *rig) takeRecoveryPoint() {
+// replication executes requests about the link of volume 1, and returns the last view.
+func (r *rig) replication(requests ...replication.Request) (view replication.View) {
+	r.t.Helper()
 	owner := func(request replication.Request) (replication.Reply, error) {
 		request.Nonce, request.IntervalMs = replication.ID{1, byte(r.serial)}, 10_000
 		q := aboutSnapshots(1, wire.SnapshotReplicate)
@@ -131,15 +135,25 @@ func (r *rig) takeRecoveryPoint() {
 		call := r.ask(q)
 		r.pass(100 * ms)
 		r.expectReply(call, succeeds)
-		return *r.replies[call].Snapshots.Replication, nil
+		reply := *r.replies[call].Snapshots.Replication
+		view = reply.View
+		return reply, nil
 	}
-	start := replication.Request{Op: replication.OpStart, Link: testLink, Role: replication.Primary,
-		Keep: replication.Retention{Hourly: 1}}
-	for _, request := range []replication.Request{start, {Op: replication.OpSync, Link: testLink}} {
+	for _, request := range requests {
+		request.Link = testLink
 		if _, err := replication.Command(owner, request); err != nil {
 			r.t.Fatal(err)
 		}
 	}
+	return view
+}
+
+func startingAs(role replication.Role) replication.Request {
+	return replication.Request{Op: replication.OpStart, Role: role, Keep: replication.Retention{Hourly: 1}}
+}
+
+func (r *rig) takeRecoveryPoint() {
+	r.replication(startingAs(replication.Primary), replication.Request{Op: replication.OpSync})
 }
 
 func TestWhenAFullVolumeDeletesItsOwnSnapshots(t *testing.T) {
@@ -168,7 +182,7 @@ func TestWhenAFullVolumeDeletesItsOwnSnapshots(t *testing.T) {
 			c.take(r)
 			r.fill(halfFull)
 			if c.growing {
-				r.edit(1, growing)
+				r.edit(1, growingOntoAMissingDisk)
 			}
 			nowNs := r.now
 			if c.stalled {
@@ -220,6 +234,50 @@ func TestAVolumeReleasesSpaceOnlyWhenItIsItsTurn(t *testing.T) {
 				wire.VolumeReport{Vol: 3, Pool: &wire.PoolReport{Parts: 1, Short: true}})
 			r.pass(500 * ms)
 			r.expect("it releases the part", len(proposals[*membership.ShrinkPool](r)) > 0, c.releases)
+		})
+	}
+}
+
+func TestAReplicaGrowsOnlyIntoSpaceThatOtherVolumesDoNotNeed(t *testing.T) {
+	for name, c := range map[string]struct {
+		reservedMiB uint64
+		plans       int
+	}{"they need a part of it": {10, 1}, "they need all of it": {1000, 0}} {
+		t.Run(name, func(t *testing.T) {
+			r := smallPool(t)
+			r.fill(halfFull)
+			r.replication(startingAs(replication.Primary), replication.Request{Op: replication.OpDemote, Force: true})
+			r.freeSpace(100)
+			v := r.n.vols.of(1)
+			r.stalled, v.pool = true, poolGrowth{reservedMiB: c.reservedMiB}
+			r.forget()
+			v.Wake()
+			r.pass(ms)
+			r.expect("plans", len(proposals[*membership.GrowPool](r)), c.plans)
+		})
+	}
+}
+
+func TestAReplicaPausesWhileOtherVolumesNeedTheFreeSpace(t *testing.T) {
+	for name, c := range map[string]struct {
+		freeMiB, reservedMiB uint64
+		paused               bool
+	}{
+		"no volume needs space":  {0, 0, false},
+		"they need a part of it": {100, 10, false},
+		"they need all of it":    {100, 1000, true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := following(t)
+			r.setWall()
+			r.freeSpace(1)
+			r.serveAt(r.create(thinly, func(c *membership.Create) { c.CopyOf = membership.UUID(testLink) }), 1)
+			view := r.replication(startingAs(replication.Replica))
+			r.freeSpace(c.freeMiB)
+			r.n.vols.of(1).pool.reservedMiB = c.reservedMiB
+			primary := &replication.View{Link: testLink, Role: replication.Primary, SizeBytes: view.SizeBytes}
+			view = r.replication(replication.Request{Op: replication.OpObserve, Peer: primary})
+			r.expect("it pauses", view.State == replication.NoSpace, c.paused)
 		})
 	}
 }

@@ -257,21 +257,22 @@ func TestAFlattenGivesWayOnlyIfItsParentIsHealthy(t *testing.T) {
 		return wire.VolumeReport{Pool: &wire.PoolReport{Clone: &c}}
 	}
 	for name, c := range map[string]struct {
-		event   func(*rig)
-		works   raid.DiskSet
-		report  wire.VolumeReport
-		healthy bool
+		event               func(*rig)
+		works               raid.DiskSet
+		report              wire.VolumeReport
+		healthy, unreported bool
 	}{
-		"a healthy parent":          {works: all, healthy: true},
-		"a parent that is a clone":  {works: all, report: origin(wire.CloneReport{}), healthy: true},
-		"its own origin is missing": {works: all, report: origin(wire.CloneReport{Missing: true})},
-		"its own origin is damaged": {works: all, report: origin(wire.CloneReport{Unreadable: true})},
-		"it has lost rows":          {works: all, report: wire.VolumeReport{Scrub: raid.ScrubStatus{Lost: 1}}},
-		"it awaits blocks":          {works: all, report: wire.VolumeReport{Awaited: raid.AwaitedStatus{Blocks: 1}}},
-		"a disk is out of reach":    {works: all[:2]},
-		"its owner is dead":         {works: all, event: func(r *rig) { r.endTerms(3) }},
-		"it is being taken over":    {works: all, event: func(r *rig) { r.release(1); r.must(r.takeover(1, 2)) }},
-		"it is gone":                {works: all, event: func(r *rig) { r.edit(2, cloneOf(9)) }},
+		"a healthy parent":           {works: all, healthy: true},
+		"a parent that is a clone":   {works: all, report: origin(wire.CloneReport{}), healthy: true},
+		"its own origin is missing":  {works: all, report: origin(wire.CloneReport{Missing: true})},
+		"its own origin is damaged":  {works: all, report: origin(wire.CloneReport{Unreadable: true})},
+		"it has lost rows":           {works: all, report: wire.VolumeReport{Scrub: raid.ScrubStatus{Lost: 1}}},
+		"it awaits blocks":           {works: all, report: wire.VolumeReport{Awaited: raid.AwaitedStatus{Blocks: 1}}},
+		"its owner has not reported": {works: all, unreported: true},
+		"a disk is out of reach":     {works: all[:2]},
+		"its owner is dead":          {works: all, event: func(r *rig) { r.endTerms(3) }},
+		"it is being taken over":     {works: all, event: func(r *rig) { r.release(1); r.must(r.takeover(1, 2)) }},
+		"it is gone":                 {works: all, event: func(r *rig) { r.edit(2, cloneOf(9)) }},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := servedBy(t, 3)
@@ -280,6 +281,9 @@ func TestAFlattenGivesWayOnlyIfItsParentIsHealthy(t *testing.T) {
 				c.event(r)
 			}
 			said := func(*raid.Volume) *wire.VolumeReport { return &c.report }
+			if c.unreported {
+				said = func(*raid.Volume) *wire.VolumeReport { return nil }
+			}
 			r.expect("healthy", flattenConditions(r.n.vols.of(2), r.n.State(), c.works, said).AncestorsHealthy,
 				c.healthy)
 		})

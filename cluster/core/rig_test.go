@@ -75,7 +75,7 @@ func newRig(t *testing.T, c *statetest.Cluster, options ...func(*Options)) *rig 
 // startRig returns a process that has just started, with a proof of its predecessor's death.
 func startRig(t *testing.T, c *statetest.Cluster, options ...func(*Options)) *rig {
 	t.Helper()
-	r := &rig{t: t, now: second, log: raftlog.NewMemory(), silent: map[raid.NodeID]bool{},
+	r := &rig{t: t, now: 100 * second, log: raftlog.NewMemory(), silent: map[raid.NodeID]bool{},
 		says: map[raid.NodeID]func(*wire.Heartbeat){}, disks: map[volumeAt]*raidtest.Disk{},
 		replies: map[uint64]*wire.AdminReply{}}
 	if err := r.log.Write(raftlog.Batch{Snapshot: raftSnapshot(c.State)}); err != nil {

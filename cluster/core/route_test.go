@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"fmt"
 	"testing"
 
@@ -391,6 +392,33 @@ func TestANodeDoesNotYieldToAHaltedPeer(t *testing.T) {
 	r.expect("it halts", r.n.Divergence() != nil, true)
 	r.forget()
 	r.from(3, wire.PeerMessage{History: &wire.History{Own: h.Own}})
-	asks := func(m *wire.PeerMessage) bool { return m.History != nil && m.History.WantsState }
-	r.expect("peers that it asks for their state afterwards", r.receivers(asks), nodes{})
+	r.expect("peers that it asks for their state afterwards", r.receivers(asksForState), nodes{})
 }
+
+// Its state lacks the command that has stopped it, so it says nothing about any history.
+func TestANodeThatMustStopNeitherOffersItsStateNorHalts(t *testing.T) {
+	r := following(t)
+	r.must(&membership.SetAutoDefragment{})
+	r.replicate(bytes.Replace(r.encode(2, &membership.Barrier{}), []byte("barrier"), []byte("unknown"), 1))
+	r.settle()
+	r.forget()
+	other := forgotten(r)
+	other.WantsState = true
+	r.from(2, wire.PeerMessage{History: other})
+	r.expect("messages", len(r.out.Peers), 0)
+	r.expect("it halts", r.n.Divergence() != nil, false)
+}
+
+func TestANodeAsksForAPeersStateWhenTheVerdictTurns(t *testing.T) {
+	r := following(t)
+	theirs := r.n.State().Clone()
+	theirs.Apply(theirs.Applied+2, r.encode(2, &membership.SetAutoDefragment{}))
+	r.must(&membership.Barrier{})
+	r.n.histories.estranged[2] = false // the peer was to yield, but has made a decision since
+	for range 2 {
+		r.from(2, wire.PeerMessage{History: &wire.History{Own: sideOf(theirs, 2)}})
+	}
+	r.expect("peers that it asks", r.receivers(asksForState), nodes{2})
+}
+
+func asksForState(m *wire.PeerMessage) bool { return m.History != nil && m.History.WantsState }

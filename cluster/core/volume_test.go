@@ -4,6 +4,8 @@ import (
 	"bytes"
 	"fmt"
 	"maps"
+	"slices"
+	"strings"
 	"testing"
 
 	"clade/aoe"
@@ -82,19 +84,21 @@ func TestInSyncListsHoldWhatTheFeatureLevelAllows(t *testing.T) {
 		membership.CapPlacedLists:  {kept: true, dated: true, placed: true},
 		membership.CapWatermarks:   {true, true, true, true},
 	} {
-		r := newRig(t, statetest.New(t, int(level), 3, 1))
-		r.serveAt(r.create(), 1)
-		r.write()
-		r.pass(600 * ms)
-		var got contents
-		fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
-		r.close(1)
-		r.pass(200 * ms)
-		if list := r.serve(fence).Report.InSyncList; list != nil {
-			got = contents{kept: true, dated: list.Steps() > 0, placed: list.Places.Extents > 0}
-		}
-		got.watermarks = r.volume(1).Data.Member(1).Watermark != raid.Watermark{}
-		r.expect("the contents", got, want)
+		t.Run(fmt.Sprint("level ", int(level)), func(t *testing.T) {
+			r := newRig(t, statetest.New(t, int(level), 3, 1))
+			r.serveAt(r.create(), 1)
+			r.write()
+			r.pass(600 * ms)
+			var got contents
+			fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
+			r.close(1)
+			r.pass(200 * ms)
+			if list := r.serve(fence).Report.InSyncList; list != nil {
+				got = contents{kept: true, dated: list.Steps() > 0, placed: list.Places.Extents > 0}
+			}
+			got.watermarks = r.volume(1).Data.Member(1).Watermark != raid.Watermark{}
+			r.expect("the contents", got, want)
+		})
 	}
 }
 
@@ -308,11 +312,7 @@ func TestAnOwnerAnnouncesItsVolumeWhenThePathsMayHaveChanged(t *testing.T) {
 }
 
 func TestAHandoffLetsAStoppedVolumeStartAgainOnTheSameNode(t *testing.T) {
-	r := servedBy(t, 1)
-	v := r.n.vols.of(1)
-	v.Wake()
-	rule.WithoutAssertions(func() { v.Owner.Guard().Require(false, "planted") })
-	r.settle()
+	r := stopped(t)
 	r.must(&membership.Handoff{Vol: 1, Epoch: 1, Target: 2})
 	r.pass(100 * ms)
 	r.release(1)
@@ -337,16 +337,129 @@ func TestAnIdleVolumeStoresItsInSyncListAfterTheUpgrade(t *testing.T) {
 func TestATakeoverAfterAPowerCutWaitsForADiskThatBootsLate(t *testing.T) {
 	for level, waits := range map[membership.Capability]bool{membership.CapSalvage - 1: false,
 		membership.CapSalvage: true} {
-		r := newRig(t, statetest.New(t, int(level), 3, 1))
-		r.serveAt(r.create(), 2)
-		r.release(1)
-		r.disconnect(3, true)
-		r.endTerms(3)
-		for _, d := range r.disks {
-			d.LoseTail(1)
-		}
-		r.must(r.takeover(1, 1))
-		r.pass(second)
-		r.expect(fmt.Sprint("it waits at level ", int(level)), !r.volume(1).Data.Active, waits)
+		t.Run(fmt.Sprint("level ", int(level)), func(t *testing.T) {
+			r := newRig(t, statetest.New(t, int(level), 3, 1))
+			r.serveAt(r.create(), 2)
+			r.release(1)
+			r.disconnect(3, true)
+			r.endTerms(3)
+			for _, d := range r.disks {
+				d.LoseTail(1)
+			}
+			r.must(r.takeover(1, 1))
+			r.pass(100 * ms)
+			r.expect("it waits", !r.volume(1).Data.Active, waits)
+		})
 	}
+}
+
+// An earlier frame may be meant for a deleted volume that had the same slot.
+func TestANewVolumeExecutesOnlyWritesThatFollowItsCreation(t *testing.T) {
+	create := statetest.Create(1, 2, 1, 8)
+	takeover := &membership.Takeover{Vol: 1, Next: 1, Node: 1, Term: 2}
+	for name, c := range map[string]struct {
+		before, after []membership.Body // the frame's arrival
+		executed      bool
+	}{
+		"it arrived after the creation": {[]membership.Body{create}, []membership.Body{takeover}, true},
+		"it arrived before the creation": {[]membership.Body{&membership.Barrier{}},
+			[]membership.Body{create, takeover}, false},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r := following(t)
+			r.restore(c.before...)
+			r.pass(ms)
+			frame := front.SANFrame{RxNs: r.now, Data: r.hostWrite(0)}
+			r.pass(ms)
+			r.restore(c.after...)
+			r.n.Frames(r.now, []front.SANFrame{frame})
+			r.pass(50 * ms)
+			r.expect("it is executed", r.n.Stats().WriteBytes > 0, c.executed)
+		})
+	}
+}
+
+// The disk's node may be unable to tell Raft, and the next owner may not reach the disk.
+func TestAnOwnerRecordsTheForkThatARemoteDiskReports(t *testing.T) {
+	r := servedBy(t, 2)
+	r.release(1)
+	r.serveAt(1, 2)
+	r.release(1)
+	r.deaf = raid.DiskSet{1, 2, 3}
+	r.must(r.takeover(1, 1))
+	newer := raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackNewer, Vol: 1, Disk: 3, Epoch: 3, To: 1, Fence: 1,
+		Commit: 9}
+	r.from(3, wire.PeerMessage{Reply: &newer})
+	r.pass(ms)
+	r.expect("the fork", r.volume(1).Data.Fork, newer.Fork())
+}
+
+func TestANewOwnerDoesNotWaitForANodeThatHasLostItsTerm(t *testing.T) {
+	r := following(t)
+	r.create()
+	r.commit(2, &membership.NodeDead{Node: 3, Term: 1}) // its disk still answers
+	r.serveAt(1, 1)
+	r.expect("in sync at first", r.volume(1).Data.InSync(), raid.DiskSet{1, 2, 3})
+	r.silence(3)
+	r.write()
+	r.pass(200 * ms)
+	r.expect("in sync", r.volume(1).Data.InSync(), raid.DiskSet{1, 2})
+}
+
+// The list saves the next owner a search of the disks, but may occupy much memory.
+func TestWhatADiskHasMissedIsKeptUntilAnotherNodeServes(t *testing.T) {
+	r := servedBy(t, 1)
+	r.endTerms(3)
+	r.write()
+	r.pass(200 * ms)
+	r.release(1)
+	r.expect("it is kept after the release", r.n.vols.of(1).missed != nil, true)
+	r.serveAt(1, 2)
+	r.expect("it is kept afterwards", r.n.vols.of(1).missed != nil, false)
+}
+
+// stopped returns the owner of a volume that has violated an invariant.
+func stopped(t *testing.T) *rig {
+	r := servedBy(t, 1)
+	v := r.n.vols.of(1)
+	v.Wake()
+	rule.WithoutAssertions(func() { v.Owner.Guard().Require(false, "planted") })
+	r.settle()
+	return r
+}
+
+func TestAStoppedVolumeGetsNoPool(t *testing.T) {
+	r := stopped(t)
+	r.release(1)
+	r.serveAt(1, 1)
+	r.ask(aboutSnapshots(1, wire.SnapshotCreate))
+	r.expect("plans", len(proposals[*membership.GrowPool](r)), 0)
+}
+
+func TestAStoppedVolumeIsReportedAsReadOnlyOnceItIsReloaded(t *testing.T) {
+	r := stopped(t)
+	readOnly := func() bool {
+		r.pass(50 * ms)
+		return strings.HasSuffix(r.lastHeartbeat(2).Volume(1).Suspended, "it is read-only")
+	}
+	r.expect("before the reload", readOnly(), false)
+	r.release(1)
+	r.serveAt(1, 1)
+	r.expect("afterwards", readOnly(), true)
+}
+
+func TestAnOwnerAsksADiskAsSoonAsItHasItsDeferredShards(t *testing.T) {
+	r := following(t)
+	r.edit(r.create(thinly), func(v *membership.Volume) {
+		v.Data.Member(3).InSync = false
+		v.Pool.Deferred = []membership.DeferredShards{{Gen: 2, Disks: raid.DiskSet{3}}}
+	})
+	r.serveAt(1, 1)
+	asked := func() bool {
+		r.pass(ms)
+		return slices.Contains(r.receivers(func(m *wire.PeerMessage) bool { return m.Request != nil }), 3)
+	}
+	r.expect("while it lacks them", asked(), false)
+	r.edit(1, func(v *membership.Volume) { v.Pool.Deferred = nil })
+	r.expect("afterwards", asked(), true)
 }
