@@ -391,3 +391,9 @@ func TestAProposalOnItsWayIsNotRefusedForFragmentation(t *testing.T) {
 	r.resume()
 	r.expectReply(call, succeeds)
 }
+
+// A node also proposes this command on its own, to catch up before it answers another request.
+func TestAnOperatorsProposalOfADeathIsAnswered(t *testing.T) {
+	r := following(t)
+	r.expectReply(r.propose(&membership.NodeDead{Node: 3, Term: 1}), succeeds)
+}

@@ -6,6 +6,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/aoe"
 	"clade/cluster/core/lease"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -398,4 +399,44 @@ func TestAStarvedNodeIsToldFromOneWithRareHeartbeats(t *testing.T) {
 		}
 		r.expect(name, r.n.View(r.now).Heard[2].Starved > 0, c.starved)
 	}
+}
+
+// Its state may be outdated, so it could grant a lease for a term that has ended.
+func TestAStartingNodeAnswersNoHeartbeat(t *testing.T) {
+	r := startRig(t, threeNodes(t))
+	r.leader, r.stalled = 2, true
+	r.n.PeerUp(r.now, 2)
+	isAck := func(m *wire.PeerMessage) bool { return m.HeartbeatAck != nil && m.Relay == nil }
+	r.heartbeats()
+	r.expect("answers before its boot has applied", r.receivers(isAck), nodes{})
+	r.resume()
+	r.heartbeats()
+	r.expect("answers afterwards", r.receivers(isAck), nodes{2})
+}
+
+// Until then, a recovery could bring back the machine that was replaced.
+func TestAReplacementOfANodeRequestsMetadataBackups(t *testing.T) {
+	r := following(t)
+	r.endTerms(3)
+	join := membership.NodeJoin{Name: r.n.State().Node(3).Name, Key: membership.UUID{9},
+		Public: membership.PublicKey{9}, Node: statetest.Info(3, membership.MaxFeatureLevel)}
+	c, err := r.n.PlanReplacement(r.now, join, membership.NodeClaim{Confirmed: 3})
+	if err != nil {
+		t.Fatal(err)
+	}
+	r.forget()
+	r.must(c)
+	r.expect("backups are requested", r.out.Copy, true)
+}
+
+// Another owner would otherwise keep refusing the host.
+func TestPeersHearImmediatelyOfTheEndOfAStaleMount(t *testing.T) {
+	r := following(t)
+	r.must(&membership.SkipVolumeID{ID: 1})
+	r.serveAt(r.create(func(c *membership.Create) { c.Slot = 1 }), 1)
+	r.say(2, openedBy(wire.ClientUse{Vol: 1, Epoch: 1, Turn: 1, Driver: true}))
+	s := r.n.State()
+	header := aoe.Header{Dst: aoe.ServingMAC(s.Cluster, s.Shelf, 1, 0, 0), Src: alienMAC, Shelf: s.Shelf, Slot: 1}
+	r.receive(0, aoe.AppendATARequest(nil, header, aoe.ATA{Sectors: 1, Command: aoe.ATAIdentify}))
+	r.expect("heartbeats", r.receivers(isHeartbeat), nodes{2, 3})
 }

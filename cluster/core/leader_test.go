@@ -348,3 +348,28 @@ func TestAVotersRefusalIsASignOfLife(t *testing.T) {
 	r.from(2, wire.PeerMessage{RevokeReply: &lease.RevokeReply{From: 2, Node: 3, Term: 1, RemainingNs: ms}})
 	r.expect("durable revocations afterwards", len(r.out.Meta), 1)
 }
+
+func TestANewLeaderContinuesTheLinkHoldsOfItsPredecessor(t *testing.T) {
+	r := following(t)
+	r.say(2, func(hb *wire.Heartbeat) { hb.LinkHolds = []plan.LinkHold{{Node: 3, Failures: 2, LeftNs: second}} })
+	r.elect()
+	r.pass(50 * ms)
+	r.expect("holds", r.lastHeartbeat(2).LinkHolds, []plan.LinkHold{{Node: 3, Failures: 2, LeftNs: 950 * ms}})
+}
+
+func TestANodeIgnoresAProofOfItsOwnDeath(t *testing.T) {
+	r := following(t)
+	r.proveDeath(1, 2)
+	r.expect("proposals", r.proposed, "[]")
+}
+
+func TestThePlannerLearnsOfAGapInAPeersHeartbeats(t *testing.T) {
+	r := following(t)
+	stall := func() plan.Stall { return r.n.leader.health(r.n.State()).Nodes[2].Stall }
+	steady := stall()
+	r.silence(3)
+	r.pass(400 * ms)
+	r.silent[3] = false
+	r.heartbeats()
+	r.expect("the gap is noted", stall() != steady, true)
+}

@@ -319,3 +319,10 @@ func TestABarrierIgnoresACommandThatAppliesBeforeItsProposal(t *testing.T) {
 	r.deliver()
 	r.expect("it has passed", r.barrierPassed(), false)
 }
+
+func TestHostsThatDoNotReturnAreForgotten(t *testing.T) {
+	var hosts recentHosts
+	hosts.connected(second, 1, []string{"gone"})
+	hosts.connected(second+hostReturnNs, 1, []string{"web"})
+	expectSame(t, "hosts", len(hosts.uses), 1)
+}

@@ -240,3 +240,21 @@ func TestHeartbeatsOfStrangersDoNotFillTheMemory(t *testing.T) {
 		}
 	}
 }
+
+func TestALateHeartbeatOfAPreviousProcessIsIgnored(t *testing.T) {
+	r := following(t)
+	r.setWall()
+	r.restartPeer(3)
+	r.heartbeats()
+	r.say(3, func(hb *wire.Heartbeat) { hb.Term, hb.WallMs = 1, wallMs+hourMs })
+	r.expect("ms that its clock is ahead", r.n.book.last(3).aheadMs, 0)
+}
+
+func TestTheLongestSilentPeerMakesWayForANewOne(t *testing.T) {
+	var peers peerTable
+	for id := range raid.NodeID(membership.MaxNodes + 1) {
+		peers.beat(id+1, second+int64(id))
+	}
+	expectSame(t, "peers", len(peers.beats), membership.MaxNodes)
+	expectSame(t, "the oldest one", peers.beats[0].id, 2)
+}

@@ -422,3 +422,20 @@ func TestANodeAsksForAPeersStateWhenTheVerdictTurns(t *testing.T) {
 }
 
 func asksForState(m *wire.PeerMessage) bool { return m.History != nil && m.History.WantsState }
+
+// The next owner may be on this node too.
+func TestAPrepareOfALocalOwnerGetsAReceipt(t *testing.T) {
+	r := servedBy(t, 1)
+	r.deaf = raid.DiskSet{1} // an acknowledged Prepare is reused
+	r.write()
+	receipts := 0
+	for _, q := range r.out.Disk {
+		if p, ok := q.(*raid.ReqPrepare); ok {
+			id := raid.RecordID{Epoch: p.Rec.Epoch, Seq: p.Rec.Seq, BID: p.Rec.BID}
+			if _, ok := r.n.peers.receipts.at(1, id); ok {
+				receipts++
+			}
+		}
+	}
+	r.expect("receipts", receipts, 1)
+}

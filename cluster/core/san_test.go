@@ -154,3 +154,33 @@ func TestOnlyAnotherMachinesRequestShowsThatHostsReachAPath(t *testing.T) {
 	r.expect("its own machine", heard(r.n.opt.PathMACs[0]), false)
 	r.expect("another machine", heard(alienMAC), true)
 }
+
+// aboutVolume returns a probe of node 2 about the serving MAC of volume 1.
+func (r *rig) aboutVolume(kind aoe.ProbeKind) []byte {
+	s := r.n.State()
+	p := aoe.Probe{Kind: kind, Cluster: s.Cluster, From: 2, To: 1, MAC: aoe.ServingMAC(s.Cluster, s.Shelf, 1, 0, 0)}
+	return aoe.AppendProbe(nil, r.n.opt.PathMACs[0], alienMAC, &p)
+}
+
+func TestAMissedProbeAnnouncesOnlyItsVolume(t *testing.T) {
+	one, two := servedBy(t, 1), servedBy(t, 1)
+	two.serveAt(two.create(), 1)
+	missed := one.aboutVolume(aoe.ProbeMissed)
+	expectSame(t, "frames with a second volume", two.receive(0, missed), one.receive(0, missed))
+}
+
+func TestATruncatedFrameIsDroppedWhileAMACIsLost(t *testing.T) {
+	r := servedBy(t, 1)
+	r.receive(0, r.aboutVolume(aoe.ProbeLost))
+	r.receive(0, make([]byte, 5))
+	r.expect("dropped", r.n.Stats().DropOther, 1)
+}
+
+func TestNoShelfIsSoughtAutomaticallyDuringASearch(t *testing.T) {
+	r := leading(t, 0)
+	r.must(&membership.ShelfRetire{Number: r.n.State().Shelf})
+	r.must(&membership.ShelfSeek{Number: furtherShelf})
+	r.must(&membership.SetAutoShelves{On: true})
+	r.pass(2 * shelfStepNs)
+	r.expect("searches", len(proposals[*membership.ShelfSeek](r)), 0)
+}

@@ -319,6 +319,7 @@ func TestAHandoffLetsAStoppedVolumeStartAgainOnTheSameNode(t *testing.T) {
 	r.serveAt(1, 1)
 	r.write()
 	r.expect("writes", r.n.Stats().Writes, 1)
+	r.expect("it is reported as stopped", r.lastHeartbeat(2).Volume(1).Halted, false)
 }
 
 // A recovery needs the lists, and the volume may never be written to again.
@@ -389,8 +390,11 @@ func TestAnOwnerRecordsTheForkThatARemoteDiskReports(t *testing.T) {
 	r.must(r.takeover(1, 1))
 	newer := raid.DiskReply{Kind: raid.RepNack, Nack: raid.NackNewer, Vol: 1, Disk: 3, Epoch: 3, To: 1, Fence: 1,
 		Commit: 9}
+	r.stalled = true
 	r.from(3, wire.PeerMessage{Reply: &newer})
-	r.pass(ms)
+	r.pass(50 * ms)
+	r.expect("the fork in its report", r.lastHeartbeat(2).Volume(1).Fork, newer.Fork())
+	r.resume()
 	r.expect("the fork", r.volume(1).Data.Fork, newer.Fork())
 }
 
@@ -455,11 +459,36 @@ func TestAnOwnerAsksADiskAsSoonAsItHasItsDeferredShards(t *testing.T) {
 		v.Pool.Deferred = []membership.DeferredShards{{Gen: 2, Disks: raid.DiskSet{3}}}
 	})
 	r.serveAt(1, 1)
-	asked := func() bool {
-		r.pass(ms)
-		return slices.Contains(r.receivers(func(m *wire.PeerMessage) bool { return m.Request != nil }), 3)
-	}
-	r.expect("while it lacks them", asked(), false)
+	r.expect("while it lacks them", r.asksDiskOf(3), false)
 	r.edit(1, func(v *membership.Volume) { v.Pool.Deferred = nil })
-	r.expect("afterwards", asked(), true)
+	r.expect("afterwards", r.asksDiskOf(3), true)
+}
+
+// asksDiskOf reports whether an owner has sent a request to a peer's disk by the next tick.
+func (r *rig) asksDiskOf(peer raid.NodeID) bool {
+	r.pass(ms)
+	return slices.Contains(r.receivers(func(m *wire.PeerMessage) bool { return m.Request != nil }), peer)
+}
+
+func TestAnOwnerAsksADiskAsSoonAsItsNodeHasOpenedIt(t *testing.T) {
+	r := following(t)
+	r.deaf = raid.DiskSet{3}
+	r.say(3, func(hb *wire.Heartbeat) { hb.Disks = nil })
+	r.edit(r.create(), func(v *membership.Volume) { v.Data.Member(3).InSync = false })
+	r.serveAt(1, 1)
+	r.forget()
+	r.expect("while it is closed", r.asksDiskOf(3), false)
+	r.say(3, nil)
+	r.expect("afterwards", r.asksDiskOf(3), true)
+}
+
+func TestATakeoverWaitsForADiskOnlyWhileItsNodeIsConnected(t *testing.T) {
+	r := following(t)
+	r.deaf = raid.DiskSet{3}
+	r.must(r.takeover(r.create(), 1))
+	r.pass(ms)
+	r.expect("it is active while the disk is awaited", r.volume(1).Data.Active, false)
+	r.disconnect(3, false)
+	r.pass(ms)
+	r.expect("it is active afterwards", r.volume(1).Data.Active, true)
 }
