@@ -184,3 +184,11 @@ func TestNoShelfIsSoughtAutomaticallyDuringASearch(t *testing.T) {
 	r.pass(2 * shelfStepNs)
 	r.expect("searches", len(proposals[*membership.ShelfSeek](r)), 0)
 }
+
+func TestQueuedFramesAreFlushedBeforeAnInterfaceChanges(t *testing.T) {
+	r := servedBy(t, 1)
+	r.receive(0, r.aboutVolume(aoe.ProbeMissed))
+	r.expect("for an announcement", r.out.Flush, false)
+	r.receive(0, r.aboutVolume(aoe.ProbeLost))
+	r.expect("for promiscuous mode", r.out.Flush, true)
+}
