@@ -89,7 +89,12 @@ func (tr *trace) awaitSalvage() *tracedOwner {
 func aSalvageKeepsOlderBlocks(t testing.TB) {
 	tr := unequalLosses(t)
 	tr.requestSalvage()
-	w := tr.awaitSalvage().restart()
+	w := tr.takeover()
+	w.held = func(q DiskRequest) bool { // the scrub that follows must not do the salvage's work
+		return is[*ReqRead](q) && !tr.v.Salvage && tr.v.ParityFrom == 0
+	}
+	tr.until("the volume is served", w.o.Admitting)
+	w = w.restart()
 	if !tr.inSync(diskA, diskB, diskC) {
 		t.Fatalf("only %v are in sync", tr.v.InSync())
 	}
@@ -118,6 +123,8 @@ func aSalvageInventsNoBlock(t testing.TB) {
 // C has an old parity with a valid checksum, in a region that no disk knows to have changed.
 func aScrubFollowsASalvage(t testing.TB) {
 	tr, w := salvageTrace(t)
+	w.write(2*BlocksPerRegion, 20) // the last write is in the second region
+	tr.pass(2 * second)
 	for _, d := range []DiskID{diskA, diskB, diskC} {
 		tr.applyOn(d)
 	}
