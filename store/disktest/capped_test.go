@@ -166,7 +166,8 @@ func uncommittedRecordsDoNotBlock(t testing.TB) {
 	c.load(5*time.Second, write)
 	c.offer(2, 32, scattered()) // only its next offer would commit this record
 	c.blocked = 0
-	if c.load(20*time.Second, write); c.blocked > 250*time.Millisecond {
+	c.load(60*time.Second, write) // long enough for the journal to wrap around twice
+	if c.blocked > 250*time.Millisecond {
 		t.Fatalf("the journal is blocked for %v", c.blocked)
 	}
 	c.reopen()
