@@ -1,6 +1,7 @@
 package core
 
 import (
+	"math"
 	"testing"
 
 	"clade/cluster/core/report"
@@ -79,10 +80,9 @@ func TestHardDisksAreDefragmentedAutomatically(t *testing.T) {
 	l.awaitFragmentation(0)
 }
 
-func TestDefragmentingReturnsWhatItHasBorrowed(t *testing.T) {
+// interleavedVolume returns a full thin volume that has to grow to be defragmented efficiently.
+func (l *lab) interleavedVolume(s *station) raid.VolumeID {
 	const blocks = 1536
-	l := runningLab(t, 3)
-	s := l.station(1)
 	l.setWall(1e12)
 	vol := l.createThin(1, blocks*raid.BlockBytes)
 	for at := uint64(0); at < 512; at += combStride { // all leaves in turn, so that they interleave
@@ -90,6 +90,27 @@ func TestDefragmentingReturnsWhatItHasBorrowed(t *testing.T) {
 			s.fill(leaf+at, leaf+min(at+combStride, 512), 1)
 		}
 	}
+	return vol
+}
+
+func TestDefragmentingBorrowsNoSpaceThatOtherVolumesNeed(t *testing.T) {
+	l := runningLab(t, 3)
+	vol := l.interleavedVolume(l.station(1))
+	before := l.space().PoolBytes
+	owner := l.server(1).node
+	owner.reclaim.dueNs = math.MaxInt64 // it would compute the reservation again
+	owner.vols.of(vol).pool.reservedMiB = math.MaxUint32
+	l.mustSnap(vol, wire.SnapshotDefragment, "")
+	l.pass(2 * second)
+	if want := owner.vols.of(vol).PoolWant(); !want.Optional || l.space().PoolBytes != before {
+		t.Errorf("the pool had %d bytes, has %d, and wants %+v", before, l.space().PoolBytes, want)
+	}
+}
+
+func TestDefragmentingReturnsWhatItHasBorrowed(t *testing.T) {
+	l := runningLab(t, 3)
+	s := l.station(1)
+	vol := l.interleavedVolume(s)
 	before := l.space().PoolBytes
 	l.mustSnap(vol, wire.SnapshotDefragment, "")
 	l.awaitFragmentation(0)
