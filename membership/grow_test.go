@@ -179,6 +179,12 @@ func TestHostsRelyOnANewSizeOnlyAfterItsActivation(t *testing.T) {
 	m.handOff()
 	expect(t, "size", m.vol().SizeBytes(), 3<<30)
 	expect(t, "before the activation", m.vol().ActivatedBytes(), 2<<30)
+	nodes := []RecoveryNode{{Name: "n1", Info: NodeInfo{Addr: "a:1"}}}
+	recovered, err := m.s.Recover(&Recovery{Cluster: UUID{2}, Nodes: nodes})
+	if err != nil {
+		t.Fatal(err)
+	}
+	expect(t, "after a recovery that has missed the activation", recovered.Volume(1).ActivatedBytes(), 3<<30)
 	m.activate(1, 2, 3)
 	expect(t, "after it", m.vol().ActivatedBytes(), 3<<30)
 }

@@ -136,6 +136,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)
 		w.Handoff, w.Placed = 0, 0
+		w.GrownFromBytes = 0 // hosts may know the new size, if its activation came after the backup
 		w.Trash = v.Trash.restarted()
 		w.sumUp()
 		out.Volumes[i] = &w
