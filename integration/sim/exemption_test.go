@@ -384,18 +384,22 @@ var finalExemptions = map[exemption]exemptionCase{
 	}),
 	fullRack: predicateCase(func(b *badState, legal bool) bool {
 		warning := &report.Status{Problems: []report.Problem{{Key: "volume-9-rack", Of: "e7.9"}},
-			Notices: []report.Problem{{Key: "shards-in-one-rack", What: "would stop e7.1 to e7.3, e7.40"}}}
+			Notices: []report.Problem{{Key: "shards-in-one-rack", What: "would stop e7.1 to e7.3, e7.40"},
+				{Key: "parting", What: "shards of e7.5 (v) are being moved apart"}}}
 		shards := b.mv.Data.Extents[0].Shards
 		b.mv.Data.Extents = []raid.Extent{{Regions: 2, Shards: shards}, {Regions: 1, Shards: shards}}
 		excused := func(address string, rack raid.NodeID, unused placement.Disk) bool {
 			space := diskSpace{1: {Machine: 1, Rack: 1}, 2: {Machine: 2, Rack: 1}, 3: {Machine: 3, Rack: 3}, 4: unused}
-			return warnsOfSharedRack(warning, address) && b.w.mustShareRack(b.mv.Data, rack, space)
+			warned := warnsOfSharedRack(warning, address) || awaitsSeparation(warning, address)
+			return warned && b.w.mustShareRack(b.mv.Data, rack, space)
 		}
 		full, free := placement.Disk{Machine: 4, Rack: 4}, placement.Disk{Machine: 4, Rack: 4, FreeMiB: 1}
 		if legal {
-			return excused("e7.2", 1, full) && excused("e7.9", 1, placement.Disk{Machine: 4, Rack: 3, FreeMiB: 9})
+			return excused("e7.2", 1, full) && excused("e7.5", 1, full) &&
+				excused("e7.9", 1, placement.Disk{Machine: 4, Rack: 3, FreeMiB: 9})
 		}
-		return excused("e7.2", 1, free) || excused("e7.4", 1, full) || excused("e7.2", 3, full)
+		return excused("e7.2", 1, free) || excused("e7.5", 1, free) ||
+			excused("e7.4", 1, full) || excused("e7.2", 3, full)
 	}),
 	lateRollback: predicateCase(func(b *badState, legal bool) bool {
 		b.w.shape.features |= featGroup

@@ -181,6 +181,15 @@ func warnsOfSharedRack(s *report.Status, address string) bool {
 	})
 }
 
+// awaitsSeparation reports whether status says that shards of a volume have yet to be moved apart.
+// A pool that grows after a recovery may use a missing disk, which then returns on the machine of
+// another shard.
+func awaitsSeparation(s *report.Status, address string) bool {
+	return slices.ContainsFunc(s.Notices, func(p report.Problem) bool {
+		return p.Key == "parting" && listsVolume(p.What, address)
+	})
+}
+
 var addressRange = regexp.MustCompile(`e(\d+)\.(\d+)(?: to e\d+\.(\d+))?`)
 
 // listsVolume reports whether a text has an address, also within a range such as "e7.1 to e7.3".
@@ -222,8 +231,8 @@ func (w *world) lacksSpaceToSpread(status *report.Status, stop *report.StopStatu
 	s, excused := w.newestState(), 0
 	for _, v := range s.Volumes {
 		address := s.Address(v.Slot)
-		warned := slices.Contains(stop.Volumes, address) && warnsOfSharedRack(status, address)
-		if warned && w.mustShareRack(v.Data, rack, w.spaceFor(v)) {
+		warned := warnsOfSharedRack(status, address) || awaitsSeparation(status, address)
+		if warned && slices.Contains(stop.Volumes, address) && w.mustShareRack(v.Data, rack, w.spaceFor(v)) {
 			excused++
 		}
 	}
