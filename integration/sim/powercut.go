@@ -3,25 +3,22 @@ package sim
 import (
 	"cmp"
 	"fmt"
-	"math"
 	"slices"
 	"strings"
-
-	"go.etcd.io/raft/v3/raftpb"
 
 	"clade/cluster/core/report"
 	"clade/membership"
 	"clade/raid"
 	"clade/raid/raidtest"
-	"clade/store/raftlog"
 )
 
 // With the feature caches, the power fails during an ordinary run, and some disks lose writes of
 // their last seconds (cache.go). With the feature images, one machine goes back to an image. These
 // losses stay within what redundancy covers, so all other features and all usual checks continue:
 //
-//   - Data disks of at most m hosts lose writes, and every extent keeps k current shards. The
-//     machines with the good copies start within bootSpreadNs of the first majority.
+//   - Data disks of at most m hosts lose writes, and every extent keeps k shards that Raft
+//     still knows as current. The machines with the good copies start within bootSpreadNs of the
+//     first majority.
 //   - System disks lose only bookkeeping, unless every majority includes a node that lost nothing.
 //     The machines start in any order.
 //
@@ -287,10 +284,13 @@ func (c *powerCut) cut() {
 	c.switchOff()
 	w.inject.pause()
 	lostBefore := w.count.counts[entriesLost]
+	resyncs := w.resyncsAfter(needed)
 	c.loseSystemCaches(s, needed)
+	stale := w.forgottenResyncs(s, resyncs)
 	var lost raid.DiskSet
 	c.data = slices.DeleteFunc(c.data, func(d *hostDisk) bool {
-		if s == nil || !settled || !w.tolerates(s, lost.With(d.id)) || !d.loseCache(c.drawPattern(), c.rnd) {
+		tolerated := s != nil && settled && w.tolerates(s, stale.Union(lost).With(d.id))
+		if !tolerated || !d.loseCache(c.drawPattern(), c.rnd) {
 			d.gate.cache = nil
 			return true
 		}
@@ -331,64 +331,6 @@ func (w *world) tolerates(s *membership.State, lost raid.DiskSet) bool {
 	return !slices.ContainsFunc(slices.Concat(s.Volumes, w.checks.latest), func(v *membership.Volume) bool {
 		return s.Volume(v.ID()) != nil && !raidtest.Readable(v.Data, v.Data.InSync().Minus(lost))
 	})
-}
-
-// allApplied reports whether some running node has applied every entry of every log.
-func (w *world) allApplied() bool {
-	s := w.newestState()
-	return s != nil && !slices.ContainsFunc(w.hosts, func(h *host) bool {
-		return lastIndex(h.log) > s.Applied || h.log.Pending() > 0
-	})
-}
-
-// logEntry identifies an entry of the Raft log.
-type logEntry struct{ index, term uint64 }
-
-func (e logEntry) isIn(log *raftlog.Memory) bool {
-	first, _ := log.FirstIndex()
-	term, err := log.Term(e.index)
-	return e.index < first || (err == nil && term == e.term)
-}
-
-// lastNeededEntry returns the last entry that is more than bookkeeping, or nil if the running nodes
-// cannot tell.
-func (w *world) lastNeededEntry() *logEntry {
-	if !w.allApplied() {
-		return nil
-	}
-	index := w.newestState().Applied
-	log := w.findProcess(func(p *process) bool { return p.node.State().Applied == index }).h.log
-	for ; ; index-- {
-		entries, err := log.Entries(index, index+1, math.MaxUint64)
-		if err != nil {
-			return nil
-		}
-		e := entries[0]
-		if e.GetType() == raftpb.EntryNormal && len(e.GetData()) == 0 { // a new leader's
-			continue
-		}
-		if _, body, err := membership.Decode(e.GetData()); err != nil || !membership.IsBookkeeping(body) {
-			return &logEntry{index, e.GetTerm()}
-		}
-	}
-}
-
-// loseSystemCaches takes the system disks back. They keep the needed entry, unless no majority can
-// form without a node that has it.
-func (c *powerCut) loseSystemCaches(s *membership.State, needed *logEntry) {
-	for _, x := range c.system {
-		x.closed = true
-	}
-	if needed == nil {
-		return
-	}
-	majorityForgets := s.Voters.Joint() || s.Voters.Majority(func(id raid.NodeID) bool {
-		h := c.w.nodeIn(c.w.cluster, id)
-		return !needed.isIn(h.log) || slices.ContainsFunc(c.system, func(x *systemCache) bool { return x.host == h })
-	})
-	for _, x := range c.system {
-		x.lose(func(log *raftlog.Memory) bool { return !majorityForgets || needed.isIn(log) })
-	}
 }
 
 func (c *powerCut) lostData(h *host) bool {

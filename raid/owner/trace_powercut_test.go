@@ -231,3 +231,39 @@ func TestAnyMDisksMayLoseAWrite(t *testing.T) {
 		}
 	}
 }
+
+// The power fails just after C's resync. Raft forgets that C is in sync again, and A loses writes.
+// The takeover cannot tell this from a lost in-sync list, so it waits for the operator.
+func TestAForgottenResyncCostsACommandButNoData(t *testing.T) {
+	tr, w := salvageTrace(t)
+	tr.leaveOut(diskC, DiskSet{diskA, diskB})
+	w.write(0, 20)
+	degraded := tr.v.Clone()
+	tr.bringBack(diskC, DiskSet{diskA, diskB, diskC})
+	w.write(0, 21)
+	w.write(1, 22)
+	tr.pass(100 * ms)
+	tr.powerCut(w)
+	tr.disk(diskA).Damage()
+	degraded.Ver = tr.v.Ver + 1
+	tr.set(degraded)
+
+	w = tr.takeover()
+	tr.pass(second)
+	if w.o.Admitting() {
+		t.Fatal("a disk that Raft knows as stale is trusted")
+	}
+	w.kill()
+	to, why := tr.planRewind()
+	if !slices.Equal(to, DiskSet{diskB, diskC}) {
+		t.Fatalf("the command keeps %v: %s", to, why)
+	}
+	tr.lose(diskA)
+	tr.requestRewind(to)
+	tr.restore(diskA)
+	w = tr.takeover()
+	tr.until("the volume is served", w.o.Admitting)
+	w.mustRead(0, 21)
+	w.mustRead(1, 22)
+	tr.heal()
+}
