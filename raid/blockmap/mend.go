@@ -269,7 +269,11 @@ func (m *Map) revertEntry(item *mendItem) bool {
 		if gen == m.head.deleting {
 			continue
 		}
-		path, ok := m.walk(k.table[k.slot(gen)].root, item.l)
+		root := k.table[k.slot(gen)].root
+		if path, _ := m.walkTo(root, item.l, item.depth); path[item.depth] == item.e {
+			continue // this snapshot shares the block, whose entries lead anywhere
+		}
+		path, ok := m.walk(root, item.l)
 		if !ok {
 			if !m.loader.unreadable() {
 				return false
@@ -278,15 +282,13 @@ func (m *Map) revertEntry(item *mendItem) bool {
 				return true
 			}
 			// The older entry serves even if a block at or below it is unreadable (MEND_BELOW).
-			if e := path[item.depth]; e == 0 || e == item.e {
+			if path[item.depth] == 0 {
 				item.live = false
 				return true
 			}
 		}
-		if path[item.depth] != item.e {
-			older = path[item.depth]
-			break
-		}
+		older = path[item.depth]
+		break
 	}
 	if item.depth == 0 {
 		m.head.root = older

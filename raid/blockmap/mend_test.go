@@ -510,3 +510,23 @@ func TestAReadOnlyMapIsNotMended(t *testing.T) {
 	s.expectBlock(0, 0, 2)
 	expect(t, "writes", len(s.blocks), 0)
 }
+
+// Snapshot b shares a tree block that was never stored. The old data in its place leads to an
+// unreadable block.
+func TestASalvageDoesNotFollowANeverStoredBlock(t *testing.T) {
+	for depth := range levelsMax {
+		s := newStraight(t, thin)
+		s.mustWrite(2, filled(1))
+		s.mustWrite(leafBlocks, filled(1))
+		s.create("a")
+		s.mustWrite(1, filled(2))
+		s.create("b")
+		oldData := &block{data: filled(7)}
+		place, _ := oldData.entry(0).place()
+		s.owner.lost = map[uint64]bool{place: true}
+		s.salvage(map[uint64][]byte{s.pathTo(0)[depth]: oldData.data})
+		if !bytes.Equal(s.read(0, 2*perBlock, raid.BlockBytes), filled(1)) {
+			t.Errorf("depth %d: a block of snapshot a has other data", depth)
+		}
+	}
+}

@@ -47,9 +47,12 @@ func (s *shape) index(depth int, l uint64) uint64 {
 type path [levelsMax + 1]entry
 
 // walk returns the path to l. ok is false if a map block is not cached; m.loader.lack says which.
-func (m *Map) walk(root entry, l uint64) (p path, ok bool) {
+func (m *Map) walk(root entry, l uint64) (p path, ok bool) { return m.walkTo(root, l, m.shape.levels) }
+
+// walkTo is like walk, but ends with the entry at a depth.
+func (m *Map) walkTo(root entry, l uint64, depth int) (p path, ok bool) {
 	p[0] = root
-	for d := range m.shape.levels {
+	for d := range depth {
 		place, mapped := p[d].place()
 		if !mapped {
 			break // the whole subtree is in its initial state
