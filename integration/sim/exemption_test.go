@@ -385,7 +385,7 @@ var finalExemptions = map[exemption]exemptionCase{
 	fullRack: predicateCase(func(b *badState, legal bool) bool {
 		warning := &report.Status{Problems: []report.Problem{{Key: "volume-9-rack", Of: "e7.9"}},
 			Notices: []report.Problem{{Key: "shards-in-one-rack", What: "would stop e7.1 to e7.3, e7.40"},
-				{Key: "parting", What: "shards of e7.5 (v) are being moved apart"}}}
+				{Key: "parting", What: "shards of e7.5 (v) have yet to be moved apart"}}}
 		shards := b.mv.Data.Extents[0].Shards
 		b.mv.Data.Extents = []raid.Extent{{Regions: 2, Shards: shards}, {Regions: 1, Shards: shards}}
 		excused := func(address string, rack raid.NodeID, unused placement.Disk) bool {

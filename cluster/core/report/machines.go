@@ -128,7 +128,7 @@ func (s *Status) machineNotices(state *membership.State) {
 	if len(parting) > 0 {
 		s.inform("parting",
 			"nothing; if this lasts, the disks that could take them lack free space, or migrations are paused",
-			"shards of %s are being moved apart", addresses(parting))
+			"shards of %s have yet to be moved apart; until then, fewer machines or racks may fail", addresses(parting))
 	}
 	if all := slices.Concat(stops, weaker); len(s.Machines) == 1 && len(all) > 0 {
 		s.choice("one-machine",
