@@ -279,18 +279,17 @@ func (c *powerCut) cut() {
 	// An entry that has yet to apply may declare a good copy stale.
 	settled := !c.rough || len(c.data) == 0 || w.allApplied() || w.runUntil(w.sched.nowNs+second, w.allApplied)
 	s, needed := w.newestState(), w.lastNeededEntry()
+	changes := w.syncChangesAfter(needed)
 	w.inject.calm = true
 	w.note("power cut of %d nodes", len(c.off))
 	c.switchOff()
 	w.inject.pause()
 	lostBefore := w.count.counts[entriesLost]
-	resyncs := w.resyncsAfter(needed)
 	c.loseSystemCaches(s, needed)
-	stale := w.forgottenResyncs(s, resyncs)
+	stale := w.forgottenResyncs(s, changes)
 	var lost raid.DiskSet
 	c.data = slices.DeleteFunc(c.data, func(d *hostDisk) bool {
-		tolerated := s != nil && settled && w.tolerates(s, stale.Union(lost).With(d.id))
-		if !tolerated || !d.loseCache(c.drawPattern(), c.rnd) {
+		if s == nil || !settled || !w.tolerates(s, lost.With(d.id), stale) || !d.loseCache(c.drawPattern(), c.rnd) {
 			d.gate.cache = nil
 			return true
 		}
@@ -327,9 +326,9 @@ func (c *powerCut) drawPattern() lossPattern {
 }
 
 // tolerates reports whether every extent has k current shards without some disks.
-func (w *world) tolerates(s *membership.State, lost raid.DiskSet) bool {
+func (w *world) tolerates(s *membership.State, lost raid.DiskSet, stale map[raid.VolumeID]raid.DiskSet) bool {
 	return !slices.ContainsFunc(slices.Concat(s.Volumes, w.checks.latest), func(v *membership.Volume) bool {
-		return s.Volume(v.ID()) != nil && !raidtest.Readable(v.Data, v.Data.InSync().Minus(lost))
+		return s.Volume(v.ID()) != nil && !raidtest.Readable(v.Data, v.Data.InSync().Minus(lost).Minus(stale[v.ID()]))
 	})
 }
 

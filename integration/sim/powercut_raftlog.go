@@ -53,34 +53,41 @@ func (w *world) lastNeededEntry() *logEntry {
 	}
 }
 
-// resyncsAfter returns the entries after the needed one that declare a disk in sync.
-func (w *world) resyncsAfter(needed *logEntry) map[logEntry]raid.DiskID {
-	resyncs := map[logEntry]raid.DiskID{}
-	if needed == nil {
-		return resyncs
-	}
-	for _, h := range w.hosts {
-		if !needed.isIn(h.log) {
-			continue
-		}
-		first, _ := h.log.FirstIndex()
-		entries, _ := h.log.Entries(max(first, needed.index), lastIndex(h.log)+1, math.MaxUint64)
-		for _, e := range entries {
-			_, body, _ := membership.Decode(e.GetData())
-			if c, ok := body.(*membership.VolumeCommand); ok && c.Kind == raid.CmdInSync {
-				resyncs[logEntry{e.GetIndex(), e.GetTerm()}] = c.Disk
-			}
-		}
-	}
-	return resyncs
+// syncChange is an entry that adds a disk to an in-sync set, or removes it.
+type syncChange struct {
+	logEntry
+	*membership.VolumeCommand
 }
 
-// forgottenResyncs returns the disks whose return to an in-sync set a majority has lost. They are
-// stale again, so they do not count as redundancy.
-func (w *world) forgottenResyncs(s *membership.State, resyncs map[logEntry]raid.DiskID) (stale raid.DiskSet) {
-	for entry, disk := range resyncs {
-		if s.Voters.Majority(func(id raid.NodeID) bool { return !entry.isIn(w.nodeIn(w.cluster, id).log) }) {
-			stale = stale.With(disk)
+// syncChangesAfter returns those that follow the needed entry, in their order.
+func (w *world) syncChangesAfter(needed *logEntry) (changes []syncChange) {
+	if needed == nil {
+		return nil
+	}
+	index := w.newestState().Applied
+	log := w.findProcess(func(p *process) bool { return p.node.State().Applied == index }).h.log
+	entries, _ := log.Entries(needed.index, index+1, math.MaxUint64) // lastNeededEntry has read them
+	for _, e := range entries {
+		_, body, _ := membership.Decode(e.GetData())
+		c, ok := body.(*membership.VolumeCommand)
+		if ok && (c.Kind == raid.CmdInSync || c.Kind == raid.CmdStale || c.Kind == raid.CmdDamaged) {
+			changes = append(changes, syncChange{logEntry{e.GetIndex(), e.GetTerm()}, c})
+		}
+	}
+	return changes
+}
+
+// forgottenResyncs returns the disks that are stale again, because a majority has lost the end of
+// their resync, but not their earlier removal.
+func (w *world) forgottenResyncs(s *membership.State, changes []syncChange) map[raid.VolumeID]raid.DiskSet {
+	stale := map[raid.VolumeID]raid.DiskSet{}
+	for _, c := range slices.Backward(changes) {
+		switch {
+		case !s.Voters.Majority(func(id raid.NodeID) bool { return !c.isIn(w.nodeIn(w.cluster, id).log) }):
+		case c.Kind == raid.CmdInSync:
+			stale[c.Vol] = stale[c.Vol].With(c.Disk)
+		default:
+			stale[c.Vol] = stale[c.Vol].Minus(raid.DiskSet{c.Disk})
 		}
 	}
 	return stale
