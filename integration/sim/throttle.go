@@ -114,6 +114,9 @@ func (s *session) scattered(n uint64, reads float64) *initiator.Op {
 
 const judgeEveryNs = 50 * ms
 
+// probationNs is how long a disk that was dropped as slow stays out after its backlog has drained.
+const probationNs = 5 * second
+
 // judgeDisks passes the disks' measurements to the node, as the daemon's timer does.
 func (p *process) judgeDisks() {
 	samples := map[raid.DiskID]health.Sample{}

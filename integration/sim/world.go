@@ -272,6 +272,9 @@ func (w *world) heal() {
 // for some of that time: it reads what the faults have left.
 func (w *world) live() {
 	until := w.sched.nowNs + w.shape.livenessNs
+	if w.shape.features.has(featThrottle) {
+		until += probationNs
+	}
 	w.runUntil(w.sched.nowNs+w.shape.afterNs, nil)
 	for _, c := range w.clients {
 		c.stop()
