@@ -86,6 +86,11 @@ func TestWhichDisksASalvageKeeps(t *testing.T) {
 	const all, without3 = "[1 2 3] from 6", "[1 2] from 6"
 	left := func() { c.stale(3, 4); c.list(2, 12, 1, 2) }
 	added := func() { c.disk[3], c.v.Member(3).Came = &raid.Report{Damaged: true}, 2 }
+	migratesTo3 := func() {
+		c.v.Extents[0].Shards[2].Disk = 4
+		c.v.Dests = []raid.DestShard{{Position: 2, Placement: raid.Placement{Disk: 3, Gen: 40}}}
+	}
+	salvagedIn := func(e raid.Epoch) { c.v.Salvages, c.v.Member(1).Came, c.v.Member(2).Came = 1, e, e }
 	for _, x := range []takeoverRow{
 		{"all in-sync disks", all, func() {}},
 		{"a disk without the volume", without3, func() { c.disk[3] = nil }},
@@ -107,8 +112,11 @@ func TestWhichDisksASalvageKeeps(t *testing.T) {
 		{"in an epoch that no disk remembers", "[1 2 3] from 1", func() { added(); c.v.Member(3).Came = 3 }},
 		{"with migrated data", without3, func() { added(); c.v.Moved = 30 }},
 		{"long ago", without3, func() { added(); c.list(2, 13, 1, 2) }},
-		{"for a migration", without3, func() { added(); c.v.Dests = make([]raid.DestShard, 1) }},
-		{"or by an earlier salvage", without3, func() { added(); c.v.Salvages = 1 }},
+		{"for a migration", without3, func() { added(); migratesTo3() }},
+		{"whose cutover has begun", "none", func() { added(); migratesTo3(); c.v.Exchange() }},
+		{"while another shard migrates", "[1 2 3] from 1", func() { added(); c.v.Dests = make([]raid.DestShard, 1) }},
+		{"or by an earlier salvage", without3, func() { added(); salvagedIn(2) }},
+		{"after an earlier salvage", "[1 2 3] from 1", func() { added(); salvagedIn(1) }},
 		{"and no list dates it", without3, func() { added(); c.disk[1].InSyncList, c.disk[2].InSyncList = nil, nil }},
 	} {
 		c.reset()

@@ -86,8 +86,13 @@ func (r diskReport) leftJustBefore(newest *raid.InSyncList) bool {
 func joinedJustBefore(v *raid.Volume, d raid.DiskID, newest *raid.InSyncList) bool {
 	m := v.Member(d)
 	migrated := slices.ContainsFunc(v.ShardsOn(d), func(s raid.ShardRef) bool { return s.Gen <= v.Moved })
-	if newest == nil || !m.InSync || migrated || len(v.Dests) > 0 || v.Salvages > 0 {
+	migrating := raid.DestOnlyDisks(v.Dests, v.Extents).Has(d)
+	if newest == nil || !m.InSync || migrated || migrating {
 		return false // the disk came for older data
+	}
+	cameEarlier := func(other raid.Member) bool { return other.Came < m.Came }
+	if v.Salvages > 0 && !slices.ContainsFunc(v.Members, cameEarlier) {
+		return false // a salvage sets Came for all disks
 	}
 	return m.Came > newest.Epoch || (m.Came == newest.Epoch && newest.Steps() <= recentSteps)
 }
@@ -119,12 +124,20 @@ func (f *fencing) checkSources(v *raid.Volume, c *choice) error {
 	return nil
 }
 
-// salvageable returns the in-sync disks that are damaged or have bad blocks, but still hold data.
+// salvageable returns the in-sync disks that are damaged or have bad blocks, but that a salvage can
+// use. Status advises the salvage only if it can name a disk, so this includes the blank disks that
+// the volume has just grown onto.
 func (f *fencing) salvageable(v *raid.Volume) raid.DiskSet {
-	if !f.salvages || salvageChoice(v, f.reports, v.RewindCandidates()) == nil {
+	salvage := salvageChoice(v, f.reports, v.RewindCandidates())
+	if !f.salvages || salvage == nil {
 		return nil
 	}
-	flawed := func(r diskReport) bool { return (r.rep.Damaged || r.rep.BadBlocks) && !r.blank() }
+	flawed := func(r diskReport) bool {
+		if r.blank() {
+			return salvage.f.Has(r.disk)
+		}
+		return r.rep.Damaged || r.rep.BadBlocks
+	}
 	return disksWhere(f.reports, flawed).And(v.InSync())
 }
 

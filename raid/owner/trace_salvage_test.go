@@ -6,13 +6,61 @@ import (
 
 	. "clade/raid"
 	. "clade/raid/owner"
+	"clade/raid/raidtest"
 )
 
 func init() {
 	stories = append(stories, story{"SALVAGE_PARITY", aSalvageKeepsOlderBlocks},
 		story{"SALVAGE_DISCARD", aSalvageInventsNoBlock}, story{"SALVAGE_RESUME", aSalvageOutlivesItsOwner},
 		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk},
-		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks}, story{"SALVAGE_SCRUB", aScrubFollowsASalvage})
+		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks}, story{"SALVAGE_SCRUB", aScrubFollowsASalvage},
+		story{"SALVAGE_NEW_ADVISED", aLostGrowthIsSalvaged})
+}
+
+// lostGrowth grows a mirror from disks 1 and 2 onto disks 3 and 4, which lose all of it in a power
+// cut. The volume has the given destination shards from the growth on.
+func lostGrowth(t testing.TB, dests ...DestShard) *trace {
+	tr := newTrace(t, mirrorLayout)
+	tr.rosters, tr.salvages = true, true
+	w := tr.serve()
+	w.write(0, 10)
+	tr.pass(2 * second)
+	w.kill()
+	v := tr.v.Clone()
+	added := Extent{Regions: 2}
+	for d := DiskID(3); d <= 4; d++ {
+		tr.disks = append(tr.disks, raidtest.New(d))
+		v.Members = append(v.Members, Member{Disk: d, InSync: true, Came: v.Epoch + 1})
+		added.Shards = append(added.Shards, Placement{Disk: d, Gen: 2})
+	}
+	v.Extents, v.Size, v.Dests = append(v.Extents, added), 2*v.Size, dests
+	tr.set(v)
+	w = tr.serve()
+	w.write(1, 11)
+	tr.pass(100 * ms)
+	tr.powerCut(w)
+	tr.disks[2], tr.disks[3] = raidtest.New(3), raidtest.New(4)
+	return tr
+}
+
+// Only blank disks have lost writes. The takeover must name them, or status advises no command.
+func aLostGrowthIsSalvaged(t testing.TB) {
+	tr := lostGrowth(t)
+	tr.requestSalvage()
+	w := tr.awaitSalvage()
+	w.mustRead(0, 10)
+	w.mustRead(1, 11)
+	w.mustRead(2*BlocksPerRegion, 0)
+	tr.heal()
+}
+
+func TestALostGrowthIsSalvagedDuringAMigration(t *testing.T) {
+	tr := lostGrowth(t, DestShard{Placement: Placement{Disk: 3, Gen: 3}})
+	tr.requestSalvage()
+	w := tr.awaitSalvage()
+	tr.until("the shard is copied again", func() bool { return tr.v.Full() })
+	w.mustRead(0, 10)
+	w.mustRead(1, 11)
 }
 
 // A mirror on disks 1 and 2 has grown onto disks 3 and 4 in epoch 5, and those have lost all of it.
