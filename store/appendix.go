@@ -1,9 +1,6 @@
 package store
 
 import (
-	"errors"
-	"fmt"
-
 	"clade/raid"
 	"clade/store/device"
 )
@@ -63,40 +60,4 @@ func (d *Disk) adoptAppendix(b []byte) {
 		d.vols.redoPeerAcks(&e)
 	}
 	d.pages.recent.adopt(r.b)
-}
-
-// errNoCheckpoint says that no superblock has a valid image.
-var errNoCheckpoint = errors.New("no checkpoint is intact")
-
-// restoreCheckpoint gives a checkpoint to a disk whose superblocks and images do not match, because
-// its cache has lost different parts of the last two. The new superblock names an appendix that
-// does not exist, so the disk's volumes count as damaged, also if Open is interrupted.
-func restoreCheckpoint(dev device.Device) error {
-	supers, err := readSupers(dev)
-	if err != nil {
-		return err
-	}
-	newest := supers[0]
-	// A lost cache leaves two different superblocks, and images. Other damage needs an operator.
-	if len(supers) < 2 || supers[1].seq == newest.seq || !(newest.hasImage(dev, 0) || newest.hasImage(dev, 1)) {
-		return fmt.Errorf("%w: %w", errNoCheckpoint, ErrSuperblock)
-	}
-	remains := Remains{Identity: newest.Identity, layout: newest, mirrors: readMirrors(dev, newest), uuid: newest.UUID}
-	repair, err := remains.Plan(dev, newest.Identity)
-	if err != nil {
-		return err
-	}
-	repair.super.Identity = newest.Identity
-	repair.super.appendix = appendixRef{length: 1}
-	return repair.Write(dev)
-}
-
-// hasImage reports whether an image slot begins like an image.
-func (s *super) hasImage(dev device.Device, which uint32) bool {
-	r := view{b: make([]byte, pageBytes)}
-	if device.ReadFull(dev, r.b, s.imageAt(which)) != nil {
-		return false
-	}
-	version := r.u32()
-	return version >= formatVersion && version <= formatNewest
 }

@@ -48,9 +48,16 @@ func TestWhatDamagedCheckpointsCost(t *testing.T) {
 		"both are foreign":       {func() { image(0)[1]++; image(1)[1]++ }, false, false, ErrSuperblock},
 		"one is unreadable":      {func() { tearBoth(); unreadable(s.imageAt(0)) }, false, false, errMedium},
 		"and a superblock":       {func() { tearBoth(); dev.b[0]++ }, false, false, ErrSuperblock},
-		"and the mirrors": {func() {
+		"torn and unreadable mirrors": {func() {
+			tearBoth()
+			unreadable(s.mirrorPlaces()...)
+		}, false, false, ErrSuperblock},
+		"a malformed image without mirrors": {func() {
 			tearBoth()
 			_ = clearMirrors(dev, s)
+			s.imageLen--
+			s.imageCRC = raid.ChecksumOf(image(s.image)[:s.imageLen])
+			copy(dev.b[s.seq%2*pageBytes:], s.encode())
 		}, false, false, ErrSuperblock},
 	} {
 		var d *Disk

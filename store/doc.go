@@ -15,7 +15,7 @@
 //	            capacity.go
 //	format      super.go, format.go, convert.go, mirror.go, insynclist.go, metadatabackup.go
 //	recovery    open.go, journalsearch.go, replaymemory.go, check.go, salvage.go, survey.go
-//	power cuts  peeracks.go, recentwrites.go, verifyrecent.go, appendix.go
+//	power cuts  peeracks.go, recentwrites.go, verifyrecent.go, appendix.go, lostcheckpoints.go
 //	identity    signature.go, partitions.go, multipath.go
 //	blocking    nonblocking.go says which callers may wait for the device
 //

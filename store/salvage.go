@@ -62,6 +62,8 @@ type Repair struct {
 	super  *super
 	image  []byte // to be written to the image's place; nil: the image there is valid
 	newest uint64 // the last lsn that the journal reaches
+
+	keepsOtherSuper bool // it matches no image, so it need not be erased
 }
 
 // ErrUnknown says that nothing on a device tells which disk it is.
@@ -128,8 +130,11 @@ func try(dev device.Device, s mirror) *Repair {
 // writes returns what to write: the image first, the decisive superblock last.
 func (x *Repair) writes() []patch {
 	which := int64(x.super.seq % 2)
-	return []patch{{x.super.imageAt(x.super.image), wholePages(x.image)},
-		{(1 - which) * pageBytes, make([]byte, pageBytes)}, {which * pageBytes, x.super.encode()}}
+	writes := []patch{{x.super.imageAt(x.super.image), wholePages(x.image)}}
+	if !x.keepsOtherSuper {
+		writes = append(writes, patch{(1 - which) * pageBytes, make([]byte, pageBytes)})
+	}
+	return append(writes, patch{which * pageBytes, x.super.encode()})
 }
 
 // Write restores the head. If power fails at any moment, the disk is either intact or can be
@@ -184,18 +189,9 @@ func (r *Remains) rebuilt(dev device.Device, id Identity) (out []mirror) {
 		if device.ReadFull(dev, place, s.imageAt(which)) != nil {
 			continue
 		}
-		img, n, err := findImage(place)
-		if err != nil {
+		img := s.adoptImage(which, place)
+		if img == nil {
 			continue
-		}
-		s.version, s.image, s.imageLen, s.imageCRC, s.seq = img.version, which, uint32(n), raid.ChecksumOf(place[:n]), 2
-		if behind := (view{b: place[n:]}); len(behind.b) >= heldHeaderBytes {
-			// A list behind the image names its checkpoint.
-			_, seq, crc := behind.u32(), behind.u64(), behind.u32()
-			if crc != s.imageCRC {
-				continue // a later image has overwritten a part of this one
-			}
-			s.seq = seq
 		}
 		if groups == nil {
 			groups = j.groups()
@@ -207,6 +203,24 @@ func (r *Remains) rebuilt(dev device.Device, id Identity) (out []mirror) {
 		}
 	}
 	return out
+}
+
+// adoptImage makes s describe the image in a slot, and returns that image; nil: it is not intact.
+func (s *super) adoptImage(which uint32, slot []byte) *imageState {
+	img, n, err := findImage(slot)
+	if err != nil {
+		return nil
+	}
+	s.version, s.image, s.imageLen, s.imageCRC, s.seq = img.version, which, uint32(n), raid.ChecksumOf(slot[:n]), 2
+	if behind := (view{b: slot[n:]}); len(behind.b) >= heldHeaderBytes {
+		// A list behind the image names its checkpoint.
+		_, seq, crc := behind.u32(), behind.u64(), behind.u32()
+		if crc != s.imageCRC {
+			return nil // a later image has overwritten a part of this one
+		}
+		s.seq = seq
+	}
+	return img
 }
 
 // foundGroup is a place where the journal may continue.
