@@ -257,6 +257,7 @@ func (s *Sweep) start() (rest []relocation, err error) {
 	}
 	list, rest = list[:n], list[n:]
 	s.copyBlocks(list)
+	s.tellWatcher(move{p.depth, p.address, list})
 	switch {
 	case n == 0:
 	case !atomic:
@@ -323,6 +324,7 @@ func (s *Sweep) resume() error {
 	}
 	m.change.begin()
 	m.relink(referrers, record.blocks)
+	s.tellWatcher(record.move)
 	if done {
 		m.alloc.releaseSources(record.blocks)
 		*record = moveRecord{}

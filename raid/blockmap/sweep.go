@@ -24,6 +24,8 @@ type Sweep struct {
 	automatic  bool // see SetAutomatic
 	borrows    bool // the current run has set sweepHead.Borrowed
 	evacuation evacuation
+
+	watcher func([]Range) // see Watch
 }
 
 // SweepStatus describes the work of a Sweep.
@@ -91,6 +93,26 @@ func (s *Sweep) Stress() {
 	limits := &s.m.shape
 	limits.moveBlocks, limits.relinkBlocks, limits.commitBlocks = 4, 1, 7
 	limits.leafRuns, limits.leafGain, limits.spareBlocks = 0, 0, 128
+}
+
+// Watch tells the simulator which logical blocks depend on each commit of a move, before that
+// commit is sent. If a map block moves, those are all the blocks below it.
+func (s *Sweep) Watch(watcher func([]Range)) { s.watcher = watcher }
+
+func (s *Sweep) tellWatcher(mv move) {
+	if s.watcher == nil || len(mv.blocks) == 0 {
+		return
+	}
+	shape := &s.m.shape
+	var ranges []Range
+	for _, x := range mv.blocks {
+		l := uint64(0)
+		if mv.depth > 0 {
+			l = shape.start(mv.depth-1, mv.address) + x.index<<shape.bits(mv.depth)
+		}
+		ranges = append(ranges, Range{l, shape.end(mv.depth, l)})
+	}
+	s.watcher(ranges)
 }
 
 // Status returns the sweep's progress, including changes that have not committed yet.
