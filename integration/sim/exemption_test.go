@@ -12,6 +12,7 @@ import (
 	"clade/membership"
 	"clade/membership/placement"
 	"clade/raid"
+	"clade/raid/blockmap"
 	"clade/store"
 )
 
@@ -260,6 +261,18 @@ var finalExemptions = map[exemption]exemptionCase{
 			return (&overwriter{w: b.w, mapped: true, mixed: true}).mayLoseMap()
 		}
 		return (&overwriter{w: b.w, mapped: true}).mayLoseMap() || (&overwriter{w: b.w, mixed: true}).mayLoseMap()
+	}),
+	lostMove: predicateCase(func(b *badState, legal bool) bool {
+		o := &overwriter{w: b.w}
+		o.noteMove([]blockmap.Range{{From: 1, To: 2}}) // it has committed before the lost seconds
+		o.noteMove([]blockmap.Range{{From: 2, To: 3}})
+		o.writes = []*ledgerEntry{{}}
+		o.noteMove([]blockmap.Range{{From: 3, To: 4}})
+		if legal {
+			return o.mayLoseMove(2*sectorsEach, true) && o.mayLoseMove(4*sectorsEach-1, true)
+		}
+		return o.mayLoseMove(2*sectorsEach-1, true) || o.mayLoseMove(4*sectorsEach, true) ||
+			o.mayLoseMove(3*sectorsEach, false)
 	}),
 	unjournaledBlock: predicateCase(func(b *badState, legal bool) bool {
 		d := &hostDisk{unjournaled: true}

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/blockmap"
 )
 
 // Some runs end with a power cut that redundancy does not cover. Seqs may then be reused, so the
@@ -19,7 +20,7 @@ import (
 //   - If the disks of more than m hosts have lost writes, each sector has its value from before the
 //     lost seconds, or one that was written during them. Only those blocks may be unreadable, and
 //     whatever a block map no longer reaches. Once a map was salvaged, those blocks may hold
-//     anything. Snapshots and sets are unchanged.
+//     anything, and so may those that the map was moving. Snapshots and sets are unchanged.
 //   - If the good copies have only returned late, only writes are lost whose commit too few disks
 //     knew.
 
@@ -286,7 +287,8 @@ type overwriter struct {
 	unknownNs int64 // writes of this time before the cut may be lost in any case
 	hot       bool  // it writes one place without a pause
 
-	unreadable bool // some of its blocks, after the cut
+	moved      []blockmap.Range // during the lost seconds
+	unreadable bool             // some of its blocks, after the cut
 }
 
 // newOverwriter writes some older data, and reads the volume.
@@ -305,7 +307,30 @@ func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
 		w.fail("slot %d cannot be read: %v", v.Slot, op.Err)
 	}
 	o.hot = !mayLose && o.rnd.chance(0.3)
+	o.watchMoves(v)
 	return o
+}
+
+// watchMoves has the volume's current owner report its moves. The last power cut ends that owner.
+func (o *overwriter) watchMoves(v *membership.Volume) {
+	p := o.w.ownerOf(v.Data)
+	if p == nil {
+		return
+	}
+	for _, owner := range p.node.Owners(p.now()) {
+		if owner.Vol == v.ID() && owner.Map != nil {
+			owner.Map.Blocks.Snapshots.Sweep.Watch(o.noteMove)
+		}
+	}
+}
+
+// noteMove records a commit of a move. The lost seconds begin with the first write. A sweep has one
+// commit in flight at most, so only the last one before that write can still be lost.
+func (o *overwriter) noteMove(blocks []blockmap.Range) {
+	if len(o.writes) == 0 {
+		o.moved = nil
+	}
+	o.moved = append(o.moved, blocks...)
 }
 
 // awaitAnswers ignores other sessions, whose volume may have been deleted.
@@ -423,6 +448,13 @@ func (o *overwriter) mayLoseMap() bool {
 	return o.w.history.exempt.when(lostMap, o.mapped && o.mixed)
 }
 
+// mayLoseMove reports whether a salvaged map may name a block that a sector's data has not reached,
+// or has left, although no host has written that sector.
+func (o *overwriter) mayLoseMove(lba uint64, salvaged bool) bool {
+	covers := func(r blockmap.Range) bool { return r.From <= lba/sectorsEach && lba/sectorsEach < r.To }
+	return o.w.history.exempt.when(lostMove, salvaged && slices.ContainsFunc(o.moved, covers))
+}
+
 // check reads some sectors, and fails the run if one has a wrong value.
 func (o *overwriter) check(first, sectors uint64) error {
 	op := o.s.readOf(first, sectors)
@@ -433,7 +465,7 @@ func (o *overwriter) check(first, sectors uint64) error {
 			continue // the map may name a new place for the block, which its data has not reached
 		}
 		value, allowed := o.valueIn(op.Data[(lba-first)*sectorBytes:], lba), o.allowed(lba)
-		if !slices.Contains(allowed, value) {
+		if !slices.Contains(allowed, value) && !o.mayLoseMove(lba, salvaged) {
 			o.w.fail("slot %d: after the power cut, sector %d has %s, but must have one of: %s",
 				o.s.vol.slot, lba, valueName(value), valueNames(allowed))
 		}
