@@ -99,7 +99,7 @@ func (j *injector) powerCircuit(h *host) []*host {
 // retired nodes, status must say so of every rack.
 func (w *world) outlivesRacks() {
 	w.confirmUnnamedRacks()
-	w.spreadRecreatedVolumes()
+	w.spreadNewVolumes()
 	for _, h := range w.hosts {
 		if w.shape.topology.rackOf(h.index) == "" || h.rack()[0] != h {
 			continue
@@ -148,12 +148,15 @@ func (w *world) confirmUnnamedRacks() {
 	}
 }
 
-// spreadRecreatedVolumes follows the advice of status for volumes that were created while spares in
-// another rack had replaced a node's disks. Such a volume has never been spread evenly.
-func (w *world) spreadRecreatedVolumes() {
+// spreadNewVolumes follows the advice of status for volumes that have never been spread evenly.
+// They were created while spares in another rack had replaced a node's disks, or are clones that
+// shared a rack when an operator named the racks again after a recovery.
+func (w *world) spreadNewVolumes() {
+	f := w.shape.features
 	for _, v := range w.newestState().Volumes {
-		recreated := int(v.ID()) > len(w.shape.volumes) && w.shape.features.has(featRecreate)
-		if !recreated || !w.shape.features.has(featSpare) || v.Choice.PerRack <= v.Data.Layout.M {
+		recreated := int(v.ID()) > len(w.shape.volumes) && f.has(featRecreate) && f.has(featSpare)
+		cloned := v.Slot != w.shape.volumes[0].slot && f.has(featClone) && f.has(featRecover)
+		if (!recreated && !cloned) || v.Choice.PerRack <= v.Data.Layout.M {
 			continue
 		}
 		asked := w.operator.anyone(w.newestState())
