@@ -99,7 +99,7 @@ func (j *injector) powerCircuit(h *host) []*host {
 // retired nodes, status must say so of every rack.
 func (w *world) outlivesRacks() {
 	w.confirmUnnamedRacks()
-	w.spreadNewVolumes()
+	w.spreadVolumes()
 	for _, h := range w.hosts {
 		if w.shape.topology.rackOf(h.index) == "" || h.rack()[0] != h {
 			continue
@@ -148,15 +148,14 @@ func (w *world) confirmUnnamedRacks() {
 	}
 }
 
-// spreadNewVolumes follows the advice of status for volumes that have never been spread evenly.
-// They were created while spares in another rack had replaced a node's disks, or are clones that
+// spreadVolumes follows the advice of status for volumes that Clade does not spread automatically.
+// They were created while spares in another rack had replaced a node's disks, or their shards
 // shared a rack when an operator named the racks again after a recovery.
-func (w *world) spreadNewVolumes() {
+func (w *world) spreadVolumes() {
 	f := w.shape.features
 	for _, v := range w.newestState().Volumes {
 		recreated := int(v.ID()) > len(w.shape.volumes) && f.has(featRecreate) && f.has(featSpare)
-		cloned := v.Slot != w.shape.volumes[0].slot && f.has(featClone) && f.has(featRecover)
-		if (!recreated && !cloned) || v.Choice.PerRack <= v.Data.Layout.M {
+		if (!recreated && !f.has(featRecover)) || v.Choice.PerRack <= v.Data.Layout.M {
 			continue
 		}
 		asked := w.operator.anyone(w.newestState())
