@@ -326,6 +326,10 @@ func TestDrillOfReplacingARoom(t *testing.T) {
 			d.clade("node retire n1")
 			d.clade("node retire n2")
 			d.powerCut()
+			// Votes move one at a time, so a room has half of them on the way from three to five.
+			must(t, Await(within(t, ample), d.l, "the votes of the new nodes", func(s *NodeStatus) bool {
+				return len(s.Nodes) == 5 && len(s.Voters) == 5 && len(s.FormerVoters) == 0
+			}))
 			awaitOutput(t, d.l, "clade status", "HEALTHY\nany one rack may fail or stop now")
 			must(t, d.l.Do(FaultPowerLoss, "b"))
 			d.compareVolumes()
