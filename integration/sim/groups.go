@@ -45,19 +45,23 @@ type grouper struct {
 	volumes  []raid.VolumeID
 	separate bool // take a snapshot of each volume instead of a set, which the checker must notice
 
-	number int
-	asked  *process // nil: no request is open
-	// rollback is the target of the rollback for which the application has stopped, until its
-	// outcome is certain.
-	rollback    *capture
-	rollbackDue bool // roll back as soon as there is a target
-	cloned      bool
+	number   int
+	asked    *process // nil: no request is open
+	rollback rollbackRequest
+	cloned   bool
 
 	full      bool // writes wait for space
 	takenFull bool // a set was requested then
 
 	messages groupMessages
 	groupCheck
+}
+
+// rollbackRequest is the state of the grouper's next or current rollback.
+type rollbackRequest struct {
+	target *capture // the application has stopped for it, until the outcome is certain
+	due    bool     // roll back as soon as there is a target
+	queued bool     // the request has not been sent yet
 }
 
 const theGroup membership.GroupID = 1
@@ -185,12 +189,12 @@ func (g *grouper) change(s *membership.State) {
 			target = c
 		}
 	}
-	mayRollBack := target != nil && g.rollback == nil && s.Groups.Set(target.set).Group == theGroup
+	mayRollBack := target != nil && g.rollback.target == nil && s.Groups.Set(target.set).Group == theGroup
 	switch x := g.rnd.IntN(20); {
 	case g.w.shape.volumes[0].tight && !g.rnd.chance(0.1): // scheduled sets fill the disks
-	case target != nil && x < 3 && (target != g.rollback || g.rnd.chance(0.1)):
+	case target != nil && x < 3 && (target != g.rollback.target || g.rnd.chance(0.1)):
 		g.delete(s, target.set)
-	case mayRollBack && (x < 5 || g.rollbackDue):
+	case mayRollBack && (x < 5 || g.rollback.due):
 		g.rollBack(target)
 	case target != nil && (x < 6 || x > 16) && !g.cloned && !g.w.shape.recovers:
 		g.clone(s, target)
@@ -274,7 +278,7 @@ func (g *grouper) makeRoom(s *membership.State) {
 // rollBack stops the application, and then asks for the rollback. If the request gets no answer, it
 // may take effect at any time, so the application does not write again.
 func (g *grouper) rollBack(target *capture) {
-	g.rollback, g.rollbackDue, g.app.stopped = target, false, true
+	g.rollback, g.app.stopped = rollbackRequest{target: target, queued: true}, true
 	var wait func()
 	wait = func() {
 		s := g.w.newestState()
@@ -282,6 +286,7 @@ func (g *grouper) rollBack(target *capture) {
 			g.w.sched.after(20*ms, wait)
 			return
 		}
+		g.rollback.queued = false
 		q := &groups.Request{Op: groups.Rollback, Set: target.set, Force: true}
 		g.ask(s, "restore "+target.name, wire.AdminRequest{Kind: wire.KindGroup, Group: q}, func(r wire.AdminReply) {
 			if r.Code != refusal.NoAnswer {
@@ -292,12 +297,23 @@ func (g *grouper) rollBack(target *capture) {
 	g.w.sched.after(lateFramesNs, wait)
 }
 
+// awaitRollback waits for a rollback that is queued, requested or in progress. Neither the end of
+// the faults nor a pause of the operator cancels it. The hosts must be idle: a write that is still
+// open then has failed, and the request is never sent.
+func (g *grouper) awaitRollback() {
+	g.w.await("the group's rollback ends", 30*second, func() bool {
+		queued := g.rollback.queued && g.app.writing == 0
+		requested := g.rollback.target != nil && g.asked != nil && !g.asked.dead
+		return !queued && !requested && g.decided.undo == nil
+	})
+}
+
 // lateFramesNs is how long a retransmitted write may wait for a node, and still be executed.
 const lateFramesNs = front.IntakeAgeNs
 
 func (g *grouper) resume() {
 	g.app.reopen()
-	g.rollback, g.app.stopped = nil, false
+	g.rollback.target, g.app.stopped = nil, false
 	if s := g.w.newestState(); s != nil && g.decided.late != nil {
 		g.proposeLate(g.w.operator.anyone(s), g.decided.late)
 	}
@@ -317,7 +333,7 @@ func (g *grouper) proposeLate(p *process, decision *membership.GroupRollback) {
 // just become ready, or a member has just been rolled back.
 func (g *grouper) awaitUnsaved() {
 	event := "set ready: manual"
-	if g.rollbackDue = g.rnd.chance(0.5); g.rollbackDue {
+	if g.rollback.due = g.rnd.chance(0.5); g.rollback.due {
 		event = "member rolled back"
 	}
 	before := g.w.count.counts[event]

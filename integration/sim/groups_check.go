@@ -150,11 +150,11 @@ func (g *grouper) followRollback(s *membership.State) {
 	a, r := g.app, s.Groups.Group(theGroup).Rollback
 	switch {
 	case r != nil && g.captures[r.Undo.ID] == nil:
-		if g.rollback == nil || g.rollback.set != r.Target {
+		if g.rollback.target == nil || g.rollback.target.set != r.Target {
 			g.w.fail("the group is rolled back although no request for that is open")
 		}
 		g.decided.undo = g.newCapture(r.Undo)
-		g.decided.undo.to, a.images = a.sent(), append(a.images, g.rollback.image)
+		g.decided.undo.to, a.images = a.sent(), append(a.images, g.rollback.target.image)
 		g.w.history.rolledBack = true
 		g.decided.pending = len(g.volumes)
 		g.decided.late = &membership.GroupRollback{Set: r.Target, Version: s.Groups.Group(theGroup).Version - 1,

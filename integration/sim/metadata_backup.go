@@ -85,7 +85,7 @@ func (d *driver) keepCopy(c *membership.Backup) {
 		err = job.Run()
 	}
 	g, takesNs := d.p.w.operator.grouper, d.rnd().delay(d.p.w.shape.disk.syncNs)*d.hd.slow
-	if g != nil && g.rollback != nil { // otherwise a backup is faster than any rollback
+	if g != nil && g.rollback.target != nil { // otherwise a backup is faster than any rollback
 		takesNs += d.rnd().between(50, 200) * ms
 	}
 	d.after(takesNs, func() {

@@ -51,6 +51,9 @@ func (w *world) mayLoseWrites() {
 	if kind&^w.inject.without == 0 || w.inject.without&cutData != 0 || len(w.newestState().Volumes) == 0 {
 		return
 	}
+	if g := w.operator.grouper; g != nil { // a rollback would change what the overwriters have read
+		g.awaitRollback()
+	}
 	w.history.judge()
 	w.dropCloneOrigins()
 	w.history.rolledBack, w.history.forked = true, true

@@ -40,3 +40,11 @@ func TestMoreThanMDisksLoseTheirCache(t *testing.T) {
 func TestAMachineIsRestoredUnderSnapshotsAndClones(t *testing.T) {
 	expectCuts(t, 2, options{features: featImages | featClone | featSnap, only: true, without: cutExcess}, imageInRun)
 }
+
+// In this run, a rollback is still queued behind another request when the cluster comes to rest.
+func TestTheLastPowerCutWaitsForAGroupRollback(t *testing.T) {
+	features := featGroup | featShelves | featStand | featHardDisks | featThrottle | featCaches
+	var total totals
+	total.run(t, 10001000600999, options{features: features, only: true})
+	total.expect(t, "group rolled back", "more than m caches lost")
+}
