@@ -9,7 +9,7 @@ import "fmt"
 // to the previous release.
 const (
 	MinFeatureLevel = 1
-	MaxFeatureLevel = 16
+	MaxFeatureLevel = 17
 	autoLevel       = 6
 )
 

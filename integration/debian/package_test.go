@@ -16,7 +16,7 @@ import (
 func TestPackageKeepsData(t *testing.T) {
 	top := wanted(t)
 	need.Program(t, "lintian", "lintian")
-	first, second := build(t, top, ""), build(t, top, "0.16.1")
+	first, second := build(t, top, ""), build(t, top, "0.17.1")
 	for _, deb := range []string{first, second} {
 		if out, err := exec.CommandContext(t.Context(), "lintian", "--allow-root", "--fail-on", "error", deb).CombinedOutput(); err != nil {
 			t.Errorf("lintian: %v\n%s", err, out)
@@ -70,13 +70,13 @@ func TestPackageKeepsData(t *testing.T) {
 		}
 	}
 
-	running("0.16.0")
+	running("0.17.0")
 	if out := m.run("apt-get install -yq /root/second.deb"); !strings.Contains(out, "systemctl restart clade") {
 		t.Errorf("the upgrade does not say how to proceed:\n%s", out)
 	}
-	running("0.16.0")
+	running("0.17.0")
 	m.run("systemctl restart clade")
-	running("0.16.1")
+	running("0.17.1")
 	same("after the upgrade")
 
 	// A unit that runs as root, as in the first release's manual, takes the node over again. The
@@ -84,13 +84,13 @@ func TestPackageKeepsData(t *testing.T) {
 	m.run(`cp /usr/bin/clade /usr/local/bin/
 		printf '[Service]\nExecStart=/usr/local/bin/clade serve\n[Install]\nWantedBy=multi-user.target\n' > /etc/systemd/system/clade.service
 		systemctl daemon-reload; systemctl reenable clade; systemctl restart clade`)
-	running("0.16.1")
+	running("0.17.1")
 	m.run(`chown root:root /var/lib/clade/*
 		apt-get install --reinstall -yq /root/second.deb | tr -d '\r' >/tmp/said
 		sh -ec "$(sed -n 's/.*run this first: //p' /tmp/said)"
 		systemctl restart clade
 		[ "$(systemctl show -P User clade)" = clade ]`)
-	running("0.16.1")
+	running("0.17.1")
 	same("after root has run the node")
 	m.run(`[ "$(stat -c %U /var/lib/clade/disks.json)" = clade ]`)
 
@@ -99,7 +99,7 @@ func TestPackageKeepsData(t *testing.T) {
 		t.Errorf("the purge does not say what stays:\n%s", out)
 	}
 	m.run("apt-get install -yq /root/second.deb; systemctl enable --now clade")
-	running("0.16.1")
+	running("0.17.1")
 	same("after a purge")
 }
 

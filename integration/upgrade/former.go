@@ -28,6 +28,7 @@ var releases = []release{
 	{"74760cc7", "74760cc707df930162da58fc04f170aa3836ff72", 13, "upgrade it first"},
 	{"69d3ef89", "69d3ef891623817b6b83e8b993f776c4dfb4f01f", 14, "upgrade it first"},
 	{"ae4be64f", "ae4be64fc3342bbf7368f8707a526fd99b7de7fa", 15, "upgrade it first"},
+	{"d72a7cca", "d72a7cca398dcabbce9bec390f47ccf686a72ba3", 16, "upgrade it first"},
 }
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.

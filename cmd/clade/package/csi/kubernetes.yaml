@@ -114,7 +114,7 @@ spec:
       tolerations: [{"operator":"Exists"}]
       containers:
         - name: clade
-          image: REGISTRY/clade-csi:0.16.0
+          image: REGISTRY/clade-csi:0.17.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             exec:
@@ -207,7 +207,7 @@ spec:
       tolerations: []
       containers:
         - name: clade
-          image: REGISTRY/clade-csi:0.16.0
+          image: REGISTRY/clade-csi:0.17.0
           imagePullPolicy: IfNotPresent
           livenessProbe:
             exec:
