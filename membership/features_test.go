@@ -116,7 +116,8 @@ func TestNewCommandsAndFieldsRequireANewLevel(t *testing.T) {
 		{"fields-level12.txt", int(CapNVMe) + 1, nil},
 		{"fields-level13.txt", int(CapStrict) + 1, nil},
 		{"fields-level14.txt", int(CapMounted) + 1, nil},
-		{"fields-level15.txt", int(CapDuties) + 1, nil},
+		{"fields-level15.txt", 16, nil},
+		{"fields-level16.txt", 17, nil},
 	} {
 		text, err := os.ReadFile("testdata/" + c.file)
 		if err != nil {

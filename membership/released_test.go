@@ -33,7 +33,7 @@ var errorKinds = []error{
 func TestApplyIsUnchangedAtReleasedLevels(t *testing.T) {
 	const advice = "Never regenerate these digests: put the change behind a capability of a new feature level."
 	levels := []struct{ level, seeds int }{
-		{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}, {14, 60}, {15, 60},
+		{6, 10}, {7, 10}, {8, 10}, {9, 120}, {10, 60}, {11, 80}, {12, 80}, {13, 60}, {14, 60}, {15, 60}, {16, 60},
 	}
 	var counts []map[string]int // of each log
 	t.Cleanup(func() { checkCoverage(t, counts) })
@@ -99,7 +99,7 @@ func checkCoverage(t *testing.T, counts []map[string]int) {
 			effective[what] += n
 		}
 	}
-	fields, err := os.ReadFile("testdata/fields-level15.txt")
+	fields, err := os.ReadFile("testdata/fields-level16.txt")
 	if err != nil {
 		t.Fatal(err)
 	}

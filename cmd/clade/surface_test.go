@@ -3,18 +3,12 @@
 package main
 
 import (
-	"bytes"
 	"flag"
 	"fmt"
-	"go/ast"
-	"go/doc"
-	"go/parser"
-	"go/printer"
 	"go/token"
 	"io"
 	"maps"
 	"os"
-	"path/filepath"
 	"reflect"
 	"regexp"
 	"slices"
@@ -34,8 +28,8 @@ import (
 
 var releaseSurface = flag.Bool("surface.release", false, "add what is new to testdata/surface.txt, as a release does: from then on it stays")
 
-// What a release offers to programs stays in every later one (docs/operate/upgrade.md). The two
-// files list it. A release adds to them, and nothing is ever removed.
+// The two files list what releases offer to programs. A release adds to them. A line is removed only
+// together with an upgrade step in docs/changelog.md. integration/upgrade compares the Go packages.
 func TestSurfaceStays(t *testing.T) {
 	program, source := loadCode(t)
 	names, keys := surface(t, program, source), jsonSurface(t, program, source)
@@ -140,9 +134,6 @@ func surface(t *testing.T, program *ssa.Program, source code) (out []string) {
 	commands("clade", newRootCommand(), &out)
 	configKeys("config ", reflect.TypeFor[config.Config](), &out)
 	out = slices.Concat(out, routeSurface(source), metricSurface(t), errorCodes(program), keyNames(t))
-	for _, pkg := range []string{"aoe", "aoe/link", "aoe/initiator", "cluster/api", "cluster/client"} {
-		exported(t, pkg, &out)
-	}
 	slices.Sort(out)
 	return slices.Compact(out)
 }
@@ -250,77 +241,6 @@ func configKeys(path string, t reflect.Type, out *[]string) {
 			configKeys(path+name+".", f.Type, out)
 		default:
 			*out = append(*out, path+name)
-		}
-	}
-}
-
-// exported lists the declarations that a program that imports a package can use.
-func exported(t *testing.T, pkg string, out *[]string) {
-	t.Helper()
-	set := token.NewFileSet()
-	paths, err := filepath.Glob("../../" + pkg + "/*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
-	var files []*ast.File
-	for _, path := range paths {
-		if strings.HasSuffix(path, "_test.go") || strings.HasSuffix(path, "_other.go") {
-			continue
-		}
-		f, err := parser.ParseFile(set, path, nil, 0)
-		if err != nil {
-			t.Fatal(err)
-		}
-		files = append(files, f)
-	}
-	p, err := doc.NewFromFiles(set, files, "clade/"+pkg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	add := func(node any) {
-		var b bytes.Buffer
-		if err := printer.Fprint(&b, set, node); err != nil {
-			t.Fatal(err)
-		}
-		*out = append(*out, "go "+pkg+": "+strings.Join(strings.Fields(b.String()), " "))
-	}
-	funcs := func(list []*doc.Func) {
-		for _, f := range list {
-			add(&ast.FuncDecl{Recv: f.Decl.Recv, Name: f.Decl.Name, Type: f.Decl.Type})
-		}
-	}
-	names := func(list []*doc.Value) {
-		for _, v := range list {
-			for _, name := range v.Names {
-				if ast.IsExported(name) {
-					*out = append(*out, "go "+pkg+": "+v.Decl.Tok.String()+" "+name)
-				}
-			}
-		}
-	}
-	funcs(p.Funcs)
-	names(p.Consts)
-	names(p.Vars)
-	for _, typ := range p.Types {
-		*out = append(*out, "go "+pkg+": type "+typ.Name)
-		funcs(typ.Funcs)
-		funcs(typ.Methods)
-		names(typ.Consts)
-		names(typ.Vars)
-		for _, s := range typ.Decl.Specs {
-			if st, ok := s.(*ast.TypeSpec).Type.(*ast.StructType); ok {
-				for _, f := range st.Fields.List {
-					for _, name := range f.Names {
-						if name.IsExported() {
-							var b bytes.Buffer
-							if err := printer.Fprint(&b, set, f.Type); err != nil {
-								t.Fatal(err)
-							}
-							*out = append(*out, "go "+pkg+": field "+typ.Name+"."+name.Name+" "+strings.Join(strings.Fields(b.String()), " "))
-						}
-					}
-				}
-			}
 		}
 	}
 }

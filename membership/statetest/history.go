@@ -36,6 +36,8 @@ func History(seed uint64, maxLevel, length int, visit func(Step)) {
 	for h.s.Applied < uint64(length) {
 		v := h.volume()
 		switch n := r.IntN(100); {
+		case maxLevel >= 16 && h.oneIn(16):
+			h.apply(h.node().ID, h.level16Command(v))
 		case maxLevel >= 15 && h.oneIn(12):
 			h.apply(h.level15Command(v))
 		case maxLevel >= 14 && h.oneIn(16):
@@ -91,6 +93,9 @@ func (h *history) apply(by raid.NodeID, b membership.Body) {
 	}
 	if h.s.FeatureLevel >= 15 && h.oneIn(2) {
 		h.addLevel15Fields(b)
+	}
+	if h.s.FeatureLevel >= 16 && h.oneIn(2) {
+		h.addLevel16Fields(b)
 	}
 	h.clockMs += h.r.Int64N(4000)
 	index := h.s.Applied + 1
