@@ -9,7 +9,7 @@ import (
 // Frames takes the frames of all SAN paths, merged by kernel receive time.
 func (n *Node) Frames(nowNs int64, frames []front.SANFrame) {
 	n.tick(nowNs)
-	if n.front.InDoubt() {
+	if n.front.Holding() {
 		n.front.Hold(frames)
 		return
 	}

@@ -22,8 +22,12 @@ type doubt struct {
 // doubtFramesMax bounds the frames that wait. Initiators repeat the others.
 const doubtFramesMax = 1024
 
-// InDoubt reports whether frames have to wait: see Hold.
+// InDoubt reports whether the voters have yet to say if the clock was paused.
 func (fr *Front) InDoubt() bool { return fr.doubt.asked && fr.lease.InDoubt(fr.now) }
+
+// Holding reports whether frames have to wait: see Hold. That lasts until Begin, or a new frame
+// would overtake those that wait.
+func (fr *Front) Holding() bool { return fr.doubt.asked }
 
 // Hold keeps frames that came while the clock is in doubt.
 func (fr *Front) Hold(frames []SANFrame) {

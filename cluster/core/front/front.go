@@ -98,6 +98,7 @@ type Front struct {
 	tx       txQueue
 	heedless errorBlindHosts
 	strays   strays
+	order    writeOrder
 	doubt    doubt
 	cache    cacheShares
 }

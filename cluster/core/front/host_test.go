@@ -79,7 +79,7 @@ func (n *node) send(f frame) frame {
 func (n *node) sendLate(f frame, ageNs int64) Kind {
 	received := SANFrame{RxNs: n.fr.now - ageNs, Data: slices.Clone(f)}
 	defer clear(received.Data) // the driver reuses its buffer
-	if n.fr.InDoubt() {
+	if n.fr.Holding() {
 		n.fr.Hold([]SANFrame{received})
 		return 0
 	}

@@ -96,8 +96,14 @@ func isOwnPort(own []aoe.MAC, path int, mac aoe.MAC) bool {
 // frameFor hands a frame to a volume if it is addressed to it and the volume is owned here. v may
 // be nil.
 func (fr *Front) frameFor(v *Volume, r *aoe.Request, f *SANFrame) {
-	if v == nil || !r.Matches(v.target.Identity.Shelf, v.target.Identity.Slot) || fr.forward(v, r, f) ||
-		v.Owner == nil {
+	if v == nil || !r.Matches(v.target.Identity.Shelf, v.target.Identity.Slot) {
+		return
+	}
+	if !fr.order.admits(v.ID, r, f) {
+		fr.Stats.DropOld++
+		return
+	}
+	if fr.forward(v, r, f) || v.Owner == nil {
 		return
 	}
 	v.hear(fr.now)

@@ -29,6 +29,8 @@ func TestMutations(t *testing.T) {
 		"PASS_CANCELLED":  "TestAfterPassingAWriteTheOldOwnerExecutesNoOther",
 		"PASS_OLD":        "TestAFrameFromBeforeTheTakeoverIsNotPassedOn",
 		"PASS_RETURNED":   "TestAVolumeThatReturnsDoesNotBothPassAndExecuteAWrite",
+		"PASS_UNREAD":     "TestACopyInTheKernelDoesNotUndoAForwardedWrite",
+		"WRITE_ORDER":     "TestAWriteThatIsDeliveredLateDoesNotUndoANewerOne",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})
 }

@@ -113,9 +113,9 @@ func (fr *Front) Passed(from raid.NodeID, p *wire.PassedFrame) {
 // those that came here. They were received there, so it does not matter that they are from before
 // the end of its epoch (B: C31). A write is left out if one that came here overlaps with it: over
 // two networks a copy of an answered write may have come here while the next write of the same
-// blocks went there, and no node knows which is the newer one.
+// blocks went there, and no node knows which is the newer one. Such a copy may also still wait in
+// the kernel, so a forwarded write counts as received now.
 func (fr *Front) takeForwarded(v *Volume) (out []earlyFrame) {
-	type sectors struct{ from, to uint64 }
 	var here []sectors
 	if len(v.handoff.frames) > 0 {
 		for i := range v.early {
@@ -128,11 +128,12 @@ func (fr *Front) takeForwarded(v *Volume) (out []earlyFrame) {
 		from, to := fr.written(v, &e)
 		skippedEpoch := v.handoff.epoch+1 != v.Epoch
 		expired := fr.now-e.rxNs > IntakeAgeNs
-		overlaps := slices.ContainsFunc(here, func(x sectors) bool { return x.from < to && from < x.to })
+		overlaps := slices.ContainsFunc(here, sectors{from, to}.overlaps)
 		if skippedEpoch || expired || overlaps {
 			fr.Stats.DropOld++
 			continue
 		}
+		fr.order.note(v.ID, sectors{from, to}, fr.now)
 		e.rxNs = max(e.rxNs, v.FreeNs)
 		out = append(out, e)
 	}

@@ -12,5 +12,6 @@ func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"BACKLOG_FLUSH": "TestWaitingFramesObeyTheServingRule",
 		"BACKLOG_LEASE": "TestWaitingFramesObeyTheServingRule",
+		"BEACONS_DUE":   "TestBeaconsDoNotReorderThePaths",
 	})
 }

@@ -3,6 +3,7 @@ package san
 import (
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"slices"
 	"sync/atomic"
@@ -186,7 +187,7 @@ func intake(ports []*path, untilNs int64, buf []front.SANFrame, hand func([]fron
 					errs = append(errs, err)
 				}
 			}
-			if p.next < p.have && p.frames[p.next].TimeNs <= untilNs && (first == nil || p.frames[p.next].TimeNs < first.frames[first.next].TimeNs) {
+			if p.next < p.have && p.dueNs() <= untilNs && (first == nil || p.dueNs() < first.dueNs()) {
 				first = p
 			}
 		}
@@ -205,6 +206,17 @@ func intake(ports []*path, untilNs int64, buf []front.SANFrame, hand func([]fron
 		total++
 		buf = append(buf, front.SANFrame{Path: first.index, RxNs: f.TimeNs, Data: f.Data})
 	}
+}
+
+// dueNs returns the position of the path's next frame in the merge. Beacons are due immediately: a
+// port takes them from a queue of their own, and puts them before older AoE frames. A beacon that
+// waited for its time would hold those frames back, while newer ones passed on another path.
+func (p *path) dueNs() int64 {
+	f := &p.frames[p.next]
+	if f.Type == link.EtherTypeBeacon {
+		return math.MinInt64
+	}
+	return f.TimeNs
 }
 
 // release frees the frames that have been handed out, if none are left. Otherwise their memory would keep the port readable, and wake the core.
