@@ -11,11 +11,11 @@ import (
 	"time"
 
 	"clade/cluster/admin/service"
-	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
+	"clade/cluster/token"
 	"clade/membership"
 	"clade/raid"
 )

@@ -18,13 +18,13 @@ import (
 	"time"
 
 	"clade/cluster/admin/lowlevel"
-	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/setup"
+	"clade/cluster/token"
 	"clade/integration/wait"
 	"clade/membership"
 )

@@ -47,8 +47,6 @@ func (b backend) Status(ctx context.Context, seen *service.Status, volumes ...st
 	return out, nil
 }
 
-var _ service.Outliner = backend{}
-
 func (b backend) Outline(ctx context.Context) (*report.Status, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
@@ -83,13 +81,8 @@ func (b backend) Barrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	_, err := outcome(b.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: &membership.Barrier{}}))
-	if refusal.CodeOf(err) == refusal.NeedsUpgrade {
-		return service.OlderBarrier(ctx, b)
-	}
 	return err
 }
-
-var _ service.LagChecker = backend{}
 
 func (b backend) UpToDate(ctx context.Context) bool {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)

@@ -39,15 +39,10 @@ func (n *node) proxy(filter func(w http.ResponseWriter, req *http.Request, node 
 	return s.URL
 }
 
-// onlyOlderRoutes hides the resource API, as a node of the previous release does.
-func onlyOlderRoutes(w http.ResponseWriter, req *http.Request, node http.Handler) {
-	older := []string{"GET /v1/status", "GET /v1/snapshots", "GET /v1/tokens", "POST /v1/request", "POST /v1/plan",
-		"POST /v1/disk", "POST /v1/snapshots/clone"}
-	if slices.Contains(older, req.Method+" "+req.URL.Path) {
-		node.ServeHTTP(w, req)
-	} else {
-		http.NotFound(w, req)
-	}
+// withoutRoutes answers as a node whose release lacks the route.
+func withoutRoutes(w http.ResponseWriter, req *http.Request, node http.Handler) {
+	req.URL.Path += "/unheard-of"
+	node.ServeHTTP(w, req)
 }
 
 // losesResponses returns the address of a node that executes changes, then calls meanwhile, and
@@ -64,13 +59,6 @@ func (n *node) losesResponses(meanwhile func()) string {
 	})
 }
 
-// withoutSeen rejects what the first release of the resource API lacked for an attach or detach.
-func withoutSeen(w http.ResponseWriter, req *http.Request, node http.Handler) {
-	req.URL.RawQuery = strings.Replace(req.URL.RawQuery, "seen=", "unheard_of=", 1)
-	req.URL.Path = strings.Replace(req.URL.Path, "/v1/sync", "/v1/unheard-of", 1)
-	node.ServeHTTP(w, req)
-}
-
 // must returns a call's result. It panics on an error, which fails the test with a stack trace.
 func must[T any](value T, err error) T {
 	if err != nil {
@@ -79,23 +67,12 @@ func must[T any](value T, err error) T {
 	return value
 }
 
-func TestClientWithNewAndOlderNodes(t *testing.T) {
+func TestClientCalls(t *testing.T) {
 	t.Parallel()
-	for _, release := range []string{"new", "previous", "older"} {
-		t.Run(release, func(t *testing.T) {
-			t.Parallel()
-			n := newNode(t, nil)
-			n.ready()
-			address := map[string]string{
-				"new": "unix:" + n.socket, "previous": n.proxy(withoutSeen), "older": n.proxy(onlyOlderRoutes),
-			}[release]
-			c := newClient(t, "", address, address) // with several addresses it resolves names first
-			exerciseClient(t, c, n.dir)
-		})
-	}
-}
-
-func exerciseClient(t *testing.T, c *client.Client, dir string) {
+	n := newNode(t, nil)
+	n.ready()
+	dir, address := n.dir, "unix:"+n.socket
+	c := newClient(t, "", address, address) // with several addresses it resolves names first
 	ctx, dryRun := t.Context(), api.ActionOptions{DryRun: true}
 	equal := func(got, want any) {
 		t.Helper()
@@ -157,7 +134,7 @@ func exerciseClient(t *testing.T, c *client.Client, dir string) {
 	equal(api.HasCode(err, api.CodeNotFound), true)
 	equal(len(must(c.Volumes(ctx))), 1)
 
-	err = c.Do(ctx, "POST", lowlevel.PathRequest, map[string]any{"kind": "propose", "type": "of_a_later_release"}, nil)
+	_, err = newClient(t, "", n.proxy(withoutRoutes)).Capacity(ctx)
 	equal(api.HasCode(err, api.CodeNeedsUpgrade), true)
 }
 

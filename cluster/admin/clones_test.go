@@ -96,10 +96,6 @@ func TestConcurrentClonesAndTheDepthLimit(t *testing.T) {
 	if err := c.Clones().CancelFlatten(ctx, parent.Name); !api.HasCode(err, api.CodeConflict) {
 		t.Errorf("cancelling a completed flatten: %v", err)
 	}
-	_, err := newClient(t, "", n.proxy(onlyOlderRoutes)).Clones().Create(ctx, "db", unnamed)
-	if !api.HasCode(err, api.CodeNeedsUpgrade) || !strings.Contains(err.Error(), "clade upgrade finish") {
-		t.Errorf("a clone through an older node: %v", err)
-	}
 }
 
 func errorOf[T any](_ T, err error) error { return err }

@@ -44,10 +44,6 @@ func TestEventsAreSelected(t *testing.T) {
 	}
 	n.expect("GET /v1/events?volume=typo", "", 404, "clade volume list")
 	n.expect("GET /v1/events?node=n9", "", 404, "clade node list")
-	_, err := newClient(t, "", n.proxy(onlyOlderRoutes)).Events().List(t.Context(), api.EventQuery{})
-	if !api.HasCode(err, api.CodeNeedsUpgrade) {
-		t.Errorf("from an older node: %v", err)
-	}
 }
 
 func TestFollowingEventsSurvivesALostResponse(t *testing.T) {

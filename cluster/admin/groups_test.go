@@ -53,11 +53,6 @@ func TestGroupsWithEveryRequestRepeated(t *testing.T) {
 	n.expect("POST /v1/group-snapshots/@b/clones", `{"name":"vm2"}`, 409, `"code":"exists"`)
 	n.expect("DELETE /v1/groups/vm1", "", 409, `"code":"in_use"`, "vm2-")
 
-	_, err := newClient(t, "", n.proxy(onlyOlderRoutes)).Groups().List(t.Context())
-	if !api.HasCode(err, api.CodeNeedsUpgrade) {
-		t.Errorf("groups through an older node: %v", err)
-	}
-
 	// While the response to a deletion is lost, somebody gives the name to a new object.
 	ctx, good := t.Context(), "unix:"+n.socket
 	c := newClient(t, "", good).Groups()

@@ -20,8 +20,8 @@ import (
 
 	"clade/cluster/local/config"
 	"clade/cluster/local/datadir"
-	"clade/cluster/mesh/tlsauth"
 	"clade/cluster/refusal"
+	"clade/cluster/tlsauth"
 )
 
 // The node's own certificate, in its data directory. Tools such as curl and Prometheus take the file as their CA.

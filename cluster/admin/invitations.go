@@ -9,13 +9,13 @@ import (
 	"time"
 
 	"clade/cluster/admin/service"
-	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/cluster/setup"
+	"clade/cluster/token"
 	"clade/membership"
 )
 

@@ -7,11 +7,11 @@ import (
 	"sync/atomic"
 	"time"
 
-	"clade/cluster/admin/token"
 	"clade/cluster/core/wire"
 	"clade/cluster/local/datadir"
 	"clade/cluster/poll"
 	"clade/cluster/setup"
+	"clade/cluster/token"
 	"clade/membership"
 )
 

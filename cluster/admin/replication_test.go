@@ -37,16 +37,10 @@ func TestReplicationRoutes(t *testing.T) {
 	prod.expect("POST"+link, `{"peer":"dr"}`, 200)
 	prod.expect("POST"+link+"/sync", "", 200, `"peer_volume":"e7.20"`)
 	prod.expect("POST"+link+"/demote?dry_run=true", "", 200, `"dry_run":true`)
-	withoutSites := prod.proxy(func(w http.ResponseWriter, req *http.Request, node http.Handler) {
-		if strings.HasPrefix(req.URL.Path, "/v1/peers/dr/replication") { // as in the previous release
-			node = http.NotFoundHandler()
-		}
-		node.ServeHTTP(w, req)
-	})
-	site, err := newClient(t, "", withoutSites).Replication().Site("dr").Demote(t.Context(),
+	site, err := newClient(t, "", "unix:"+prod.socket).Replication().Site("dr").Demote(t.Context(),
 		api.DemoteOptions{DryRun: true})
 	if err != nil || len(site.Outcomes) != 1 || !strings.Contains(site.Outcomes[0].Summary, "e7.1 is demoted") {
-		t.Errorf("through a node without routes for sites: %+v, %v", site, err)
+		t.Errorf("demoting the site: %+v, %v", site, err)
 	}
 	prod.expect("DELETE"+link+"?dry_run=true", "", 200, `"dry_run":true`)
 	prod.expect("GET /v1/volumes/db", "", 200, `"role":"primary"`, `"lag_seconds":`)
@@ -60,16 +54,6 @@ func TestReplicationRoutes(t *testing.T) {
 	dr.r.Stop()
 	if log := dr.log.String(); !strings.Contains(log, "peer add prod") || strings.Contains(log, invitation.Token) {
 		t.Errorf("the audit log must have the command, but not its token:\n%s", log)
-	}
-}
-
-func TestOlderNodesHaveNoReplication(t *testing.T) {
-	t.Parallel()
-	n := newNode(t, nil)
-	n.ready()
-	_, err := newClient(t, "", n.proxy(onlyOlderRoutes)).Replication().Peers(t.Context())
-	if !api.HasCode(err, api.CodeNeedsUpgrade) || !strings.Contains(err.Error(), "clade upgrade finish") {
-		t.Error(err)
 	}
 }
 

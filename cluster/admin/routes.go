@@ -18,11 +18,11 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/admin/rest"
 	"clade/cluster/admin/service"
-	"clade/cluster/admin/token"
 	"clade/cluster/api"
 	"clade/cluster/core/wire"
 	"clade/cluster/daemon/disks"
 	"clade/cluster/refusal"
+	"clade/cluster/token"
 	"clade/membership"
 )
 

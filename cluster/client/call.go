@@ -154,6 +154,17 @@ func (q *request) attempt(ctx context.Context, node *Client, out any) error {
 	}
 }
 
+// supported turns the error for a route that the node lacks into advice to upgrade.
+func supported(err error, target string) error {
+	if !api.HasCode(err, api.CodeNoRoute) {
+		return err
+	}
+	const next = "upgrade all nodes, then run: clade upgrade finish"
+	route, _, _ := strings.Cut(target, "?")
+	return &api.Error{Status: http.StatusConflict, Refused: true, Code: api.CodeNeedsUpgrade, Next: next,
+		Message: fmt.Sprintf("the node runs an older release, which lacks %s; %s", route, next)}
+}
+
 func rejected(message string) error {
 	return &api.Error{Status: http.StatusBadRequest, Message: message, Refused: true, Code: api.CodeInvalid}
 }

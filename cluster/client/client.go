@@ -1,9 +1,8 @@
 // Package client is the Go client for Clade's admin API.
 //
 // A Client knows one or more nodes of a cluster. If a node does not answer or has no quorum, the
-// client repeats the request on the next node, and continues to use the node that answered. Nodes
-// of older releases are served through their low-level routes, but leave the newer figures of a
-// volume at 0. What such a node cannot do fails with api.CodeNeedsUpgrade.
+// client repeats the request on the next node, and continues to use the node that answered. A
+// request whose route a node of an earlier release lacks fails with api.CodeNeedsUpgrade.
 //
 // A repeated change never affects another object that has since taken the same name: the client
 // resolves names to ids first, and does not repeat changes to hosts, tokens and peers, which have
@@ -13,7 +12,7 @@
 // has answered fails with an *UnreachableError.
 //
 // Start with client.go, then call.go, which sends and repeats a request. The other files have the
-// methods for one kind of resource each, except older_nodes.go and transport.go.
+// methods for one kind of resource each, except transport.go.
 package client
 
 import (
@@ -25,9 +24,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"regexp"
-	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -204,29 +200,9 @@ func (c *Client) Open(ctx context.Context, method, path string, body io.Reader) 
 func decodeError(status int, body io.Reader) *api.Error {
 	e := &api.Error{}
 	if err := json.NewDecoder(io.LimitReader(body, errorBytesMax)).Decode(e); err != nil || e.Message == "" {
-		// as a proxy or an old node does
+		// as a proxy does
 		e = &api.Error{Message: fmt.Sprint("the node answers ", status, " ", http.StatusText(status))}
 	}
 	e.Status = status
-	uncoded, vague := e.Code == "" && e.Refused, []string{"", api.CodeInvalid, api.CodeConflict}
-	switch {
-	case slices.Contains(vague, e.Code) && unknownToNode.MatchString(e.Message):
-		return needsUpgrade(e.Message)
-	case uncoded && strings.HasSuffix(e.Message, ": invalid"): // also the texts of released binaries
-		e.Code = api.CodeInvalid
-	case uncoded && strings.Contains(e.Message, "feature level"):
-		e.Code = api.CodeNeedsUpgrade
-	}
 	return e
-}
-
-// unknownToNode matches how older releases reject a key, a command or an operation that is new.
-// These are the texts of released binaries, so they must never be reworded.
-var unknownToNode = regexp.MustCompile(
-	`json: unknown field "|is no operator's command$|is not an administrative command$|needs an "op"`)
-
-func needsUpgrade(cause string) *api.Error {
-	const next = "upgrade all nodes, then run: clade upgrade finish"
-	return &api.Error{Status: http.StatusConflict, Refused: true, Code: api.CodeNeedsUpgrade, Next: next,
-		Message: fmt.Sprintf("the node runs an older release, which does not support this (%s); %s", cause, next)}
 }

@@ -113,11 +113,7 @@ func (c *Client) Disks(ctx context.Context) ([]api.Disk, error) {
 
 // DiskCandidates lists the blank devices of all nodes.
 func (c *Client) DiskCandidates(ctx context.Context) (*api.DiskCandidates, error) {
-	found, err := get[*api.DiskCandidates](ctx, c, "disks", "candidates")
-	if api.HasCode(err, api.CodeNotFound) { // an older node takes the word for the id of a disk
-		return nil, needsUpgrade("it lacks /v1/disks/candidates")
-	}
-	return found, err
+	return get[*api.DiskCandidates](ctx, c, "disks", "candidates")
 }
 
 // Disk returns a disk, by id or UUID.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"net/http"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 )
 
@@ -51,37 +50,4 @@ func (s Site) Resync(ctx context.Context, opt api.DemoteOptions) (*api.SiteResul
 func (r Replication) VerifyGroup(ctx context.Context, group string) (*api.SiteResult, error) {
 	q := request{method: http.MethodPost, path: r.OfGroups().linkPath(group, "verify"), copies: true}
 	return call[*api.SiteResult](ctx, r.client, q)
-}
-
-// olderCommands implements service.Commands for a node that has no routes for sites.
-type olderCommands struct{ Replication }
-
-func (o olderCommands) on(ref service.Ref) Replication {
-	if ref.Group {
-		return o.OfGroups()
-	}
-	return o.Replication
-}
-
-func (o olderCommands) Sync(ctx context.Context, ref service.Ref) (*api.Result, error) {
-	return o.on(ref).Sync(ctx, ref.Name)
-}
-
-func (o olderCommands) Demote(ctx context.Context, ref service.Ref, opt api.DemoteOptions) (*api.Result, error) {
-	result, err := o.on(ref).Demote(ctx, ref.Name, opt)
-	if err == nil && !opt.Force { // these releases send blockers, and nothing else, under that key
-		result.Blockers = result.Warnings
-	}
-	return result, err
-}
-
-func (o olderCommands) Promote(ctx context.Context, ref service.Ref, opt api.PromoteOptions) (*api.Result, error) {
-	if opt.Before != "" || opt.Schedule {
-		return nil, needsUpgrade("it lacks the options before and schedule")
-	}
-	return o.on(ref).Promote(ctx, ref.Name, opt)
-}
-
-func (o olderCommands) Resync(ctx context.Context, ref service.Ref, opt api.DemoteOptions) (*api.Result, error) {
-	return o.on(ref).Resync(ctx, ref.Name, opt)
 }

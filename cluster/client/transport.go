@@ -17,8 +17,8 @@ import (
 	"sync/atomic"
 	"time"
 
-	"clade/cluster/admin/token"
 	"clade/cluster/resolve"
+	"clade/cluster/token"
 )
 
 const (
@@ -56,7 +56,6 @@ func newNode(address string, token func() (string, error)) (*node, error) {
 	if u.Scheme == "https" {
 		n.transport = &bearer{token: token}
 	}
-	n.transport = newFallback(*n)
 	return n, nil
 }
 

@@ -7,7 +7,7 @@ import (
 	"net/http/httptest"
 	"testing"
 
-	"clade/cluster/admin/token"
+	"clade/cluster/token"
 )
 
 func TestProofOfANodeAtAnIPv6Address(t *testing.T) {

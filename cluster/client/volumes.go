@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"strings"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 )
 
@@ -16,14 +15,7 @@ func (c *Client) Volumes(ctx context.Context) ([]api.Volume, error) {
 
 // FindVolumes lists the volumes that the options select, sorted by address.
 func (c *Client) FindVolumes(ctx context.Context, opt api.ListOptions) ([]api.Volume, error) {
-	list, err := call[[]api.Volume](ctx, c, request{method: http.MethodGet, path: path("volumes"), options: opt})
-	if err != nil {
-		return nil, err
-	}
-	// Nodes of earlier releases ignore the options, and return every volume.
-	return service.Select(list, opt, func(v *api.Volume) (string, string, map[string]string) {
-		return v.Name, v.Address, v.Labels
-	})
+	return call[[]api.Volume](ctx, c, request{method: http.MethodGet, path: path("volumes"), options: opt})
 }
 
 // Volume returns a volume, by name, address or api.VolumeByID.

@@ -17,7 +17,7 @@ type layer struct{ dir, imports string }
 
 // base is what every directory of cluster may import.
 const base = "aoe raid store membership cluster/api cluster/refusal cluster/poll cluster/resolve " +
-	"cluster/timetext "
+	"cluster/timetext cluster/tlsauth cluster/token "
 
 // layers lists the tree from the bottom up. The longest matching directory applies to a package.
 var layers = []layer{
@@ -29,20 +29,19 @@ var layers = []layer{
 	{"cluster/poll", ""},
 	{"cluster/resolve", ""},
 	{"cluster/timetext", ""},
+	{"cluster/tlsauth", ""},
+	{"cluster/token", "cluster/tlsauth"},
+	{"cluster/client", "cluster/api cluster/poll cluster/resolve cluster/token"},
 	{"cluster/refusal", "membership"},
 	{"cluster/core", base},
-	{"cluster/mesh/tlsauth", ""},
-	{"cluster/mesh", base + "cluster/core cluster/mesh/tlsauth"},
+	{"cluster/mesh", base + "cluster/core"},
 	{"cluster/local", base + "cluster/core cluster/mesh"},
 	{"cluster/snapcopy", base + "cluster/core"},
 	{"cluster/setup", base + "cluster/core cluster/mesh cluster/local"},
-	{"cluster/remote", base + "cluster/core cluster/mesh/tlsauth cluster/local cluster/snapcopy"},
+	{"cluster/remote", base + "cluster/core cluster/local cluster/snapcopy"},
 	{"cluster/daemon", base + "cluster/core cluster/mesh cluster/local cluster/snapcopy cluster/remote"},
-	{"cluster/admin", base + "cluster/core cluster/mesh/tlsauth " +
-		"cluster/local cluster/snapcopy cluster/remote cluster/daemon " +
+	{"cluster/admin", base + "cluster/core cluster/local cluster/snapcopy cluster/remote cluster/daemon " +
 		"cluster/setup"},
-	{"cluster/client", base + "cluster/core cluster/admin/service cluster/admin/rest cluster/admin/token " +
-		"cluster/admin/lowlevel"},
 	{"cluster/host", base + "cluster/core cluster/local"},
 	{"cluster/backup", base + "cluster/core cluster/local cluster/snapcopy cluster/client cluster/admin/lowlevel"},
 	{"cluster/csi", base + "cluster/core cluster/local cluster/client cluster/admin/lowlevel cluster/admin/service " +

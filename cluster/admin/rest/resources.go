@@ -52,8 +52,7 @@ type (
 
 func (p NodePath) ref() service.NodeRef { return service.NodeRef(p) }
 
-// Routes returns the routes of the resource API. Without s.Replication, as in the client, it leaves
-// out those that only a node can serve.
+// Routes returns the routes of the resource API.
 func Routes(s *service.Service) []Route {
 	r := newRouter()
 	r.adviseTrash = s.AdviseTrash
@@ -62,25 +61,23 @@ func Routes(s *service.Service) []Route {
 	maintenanceRoutes(r, s)
 	accessRoutes(r, s)
 	snapshotRoutes(r, s)
-	if s.Replication != nil { // a release that lacks these routes lacks the features too
-		cloneRoutes(r, s.Clones)
-		defragmentRoutes(r, s)
-		settingsRoutes(r, s.Settings)
-		shelfRoutes(r, s.Shelves)
-		classRoutes(r, s.Classes)
-		rackRoutes(r, s.Racks)
-		invitationRoutes(r, s)
-		peerRoutes(r, s)
-		replicationRoutes(r, s)
-		groupReplicationRoutes(r, s)
-		siteRoutes(r, s.Site(s.Replication))
-		eventRoutes(r, s)
-		alertRoutes(r, s.Alerts)
-		groupRoutes(r, service.NewGroups(s))
-		groupSnapshotRoutes(r, service.NewGroups(s))
-		repositoryRoutes(r, s.Backups)
-		backupRoutes(r, s.Backups)
-	}
+	cloneRoutes(r, s.Clones)
+	defragmentRoutes(r, s)
+	settingsRoutes(r, s.Settings)
+	shelfRoutes(r, s.Shelves)
+	classRoutes(r, s.Classes)
+	rackRoutes(r, s.Racks)
+	invitationRoutes(r, s)
+	peerRoutes(r, s)
+	replicationRoutes(r, s)
+	groupReplicationRoutes(r, s)
+	siteRoutes(r, s.Site())
+	eventRoutes(r, s)
+	alertRoutes(r, s.Alerts)
+	groupRoutes(r, service.NewGroups(s))
+	groupSnapshotRoutes(r, service.NewGroups(s))
+	repositoryRoutes(r, s.Backups)
+	backupRoutes(r, s.Backups)
 	hostRoutes(r, s)
 	nodeRoutes(r, s)
 	diskRoutes(r, s)

@@ -7,14 +7,6 @@ import (
 	"clade/cluster/api"
 )
 
-// SiteRoutes returns the routes of a site alone, for a client whose node lacks them.
-func SiteRoutes(s service.Site) []Route {
-	r := newRouter()
-	common := len(r.routes)
-	siteRoutes(r, s)
-	return r.routes[common:]
-}
-
 func siteRoutes(r *router, s service.Site) {
 	const path = "POST /v1/peers/{name}/replication/"
 	status := map[int]string{200: "The outcome for each volume or group, which may be an error"}

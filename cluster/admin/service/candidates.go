@@ -8,24 +8,13 @@ import (
 
 	"clade/cluster/api"
 	"clade/membership"
-	"clade/raid"
 )
-
-// deviceScanner is a Backend that can list the blank devices of any node. If some devices do not
-// answer, it returns the others together with an error.
-type deviceScanner interface {
-	BlankDevices(ctx context.Context, node raid.NodeID) ([]api.DiskCandidate, error)
-}
 
 // scanWait is how long a node may take to list its devices. The web UI waits 10 s for an answer.
 const scanWait = 8 * time.Second
 
 // DiskCandidates lists the blank devices of all nodes that can have disks.
 func DiskCandidates(ctx context.Context, s *Service) (*api.DiskCandidates, error) {
-	scanner, ok := s.node.(deviceScanner)
-	if !ok {
-		return nil, fail(api.CodeNeedsUpgrade, "upgrade the node", "this node's release does not list blank devices")
-	}
 	st, err := s.cluster.status(ctx)
 	if err != nil {
 		return nil, err
@@ -43,7 +32,7 @@ func DiskCandidates(ctx context.Context, s *Service) (*api.DiskCandidates, error
 		case !membership.CapDiskHardware.At(n.MaxFeature):
 			errs[i] = errors.New("it runs an older release, which does not list them")
 		default:
-			scans.Go(func() { found[i], errs[i] = scanner.BlankDevices(ctx, n.ID) })
+			scans.Go(func() { found[i], errs[i] = s.node.BlankDevices(ctx, n.ID) })
 		}
 	}
 	scans.Wait()

@@ -3,7 +3,6 @@ package service
 import (
 	"context"
 	"encoding/json"
-	"math"
 	"time"
 
 	"clade/cluster/api"
@@ -49,21 +48,14 @@ func (g gateway) status(ctx context.Context) (*Status, error) {
 	return st, err
 }
 
-// Outliner is a Backend that can describe its nodes and disks without the status of all volumes.
-type Outliner interface {
-	Outline(ctx context.Context) (*report.Status, error)
-}
-
 // outline is status for requests that only read nodes and disks: see report.Outline.
 func (g gateway) outline(ctx context.Context) (*Status, error) {
-	if node, ok := g.node.(Outliner); ok {
-		st, err := node.Outline(ctx)
-		if err != nil {
-			return nil, err
-		}
-		if st.Leader != 0 {
-			return &Status{Cluster: *st}, nil
-		}
+	st, err := g.node.Outline(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if st.Leader != 0 {
+		return &Status{Cluster: *st}, nil
 	}
 	return g.status(ctx) // it waits for an election
 }
@@ -77,33 +69,12 @@ func (g gateway) latest(ctx context.Context) (*Status, error) {
 	return g.status(ctx)
 }
 
-// LagChecker is a Backend that can rule out a lag without writing to the Raft log.
-type LagChecker interface {
-	// UpToDate returns true only if the node has applied all that was committed before the call.
-	UpToDate(ctx context.Context) bool
-}
-
 // catchUp is a barrier for requests that clients poll. It writes only if the node may lag.
 func (g gateway) catchUp(ctx context.Context) error {
-	if node, ok := g.node.(LagChecker); ok && node.UpToDate(ctx) {
+	if g.node.UpToDate(ctx) {
 		return nil
 	}
 	return g.node.Barrier(ctx)
-}
-
-// OlderBarrier is Backend.Barrier for feature levels without that command. Before a node denies
-// that a volume exists, it catches up with the Raft log.
-func OlderBarrier(ctx context.Context, node Backend) error {
-	_, err := node.Snapshots(ctx, raid.VolumeID(math.MaxUint32))
-	if err == nil || !AsError(err).Refused {
-		return err
-	}
-	if rejectedAs(err, api.CodeConflict) { // early releases have no code for "not found"
-		if st, _ := node.Status(ctx, nil); st != nil && st.Cluster.Leader == 0 {
-			return err // it says why, as on a removed node
-		}
-	}
-	return nil
 }
 
 // await follows the status until done accepts it or the time is up, and returns the last status.

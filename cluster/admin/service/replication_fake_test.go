@@ -69,7 +69,7 @@ func (f *fakeSite) Status(ctx context.Context, seen *Status, volumes ...string) 
 	return st, err
 }
 
-func (f *fakeSite) site() Site { return f.service.Site(f.service.Replication) }
+func (f *fakeSite) site() Site { return f.service.Site() }
 
 func (f *fakeSite) edit(c *membership.ReplicationEdit) {
 	c.Version = f.meta.State.Replication.Version

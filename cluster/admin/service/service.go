@@ -28,16 +28,24 @@ type Backend interface {
 	// nil, it first waits until the cluster's state differs from that status, or for a moment.
 	// If volumes are named, the status may describe only them: see report.View.Select.
 	Status(ctx context.Context, seen *Status, volumes ...string) (*Status, error)
+	// Outline describes the nodes and disks, without the cost of judging all volumes.
+	Outline(ctx context.Context) (*report.Status, error)
 	// State returns a copy of the cluster metadata, on which decisions are based.
 	State(ctx context.Context) (*membership.State, error)
 	Tokens(ctx context.Context) ([]api.Token, error)
 	// Barrier returns when the node has applied every change that was committed before the call.
 	Barrier(ctx context.Context) error
+	// UpToDate returns true only if the node has applied all that was committed before the call.
+	// Unlike Barrier, it does not write to the Raft log.
+	UpToDate(ctx context.Context) bool
 	Snapshots(ctx context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error)
 	// Plan returns the data migrations that would exist after a command, without executing it.
 	Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, error)
 
 	Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error)
+	// BlankDevices lists the blank devices of a node. If some devices do not answer, it returns the
+	// others together with an error.
+	BlankDevices(ctx context.Context, node raid.NodeID) ([]api.DiskCandidate, error)
 	// FormatDisk formats a device of the node, or of the node that q.Node names.
 	FormatDisk(ctx context.Context, q DiskRequest) (Formatted, error)
 	// Copy copies a snapshot into an unwritten thin volume, or resumes or joins that copy. If it

@@ -49,6 +49,12 @@ func (n *fakeNode) Status(_ context.Context, seen *Status, _ ...string) (*Status
 	return &st, nil
 }
 
+func (n *fakeNode) Outline(context.Context) (*report.Status, error) {
+	return new(n.status.Cluster), nil
+}
+
+func (*fakeNode) UpToDate(context.Context) bool { return false }
+
 func (n *fakeNode) State(context.Context) (*membership.State, error) { return n.state, nil }
 
 func (n *fakeNode) Snapshots(_ context.Context, vol raid.VolumeID) (*wire.SnapshotReply, error) {

@@ -21,15 +21,6 @@ import (
 // and transfers need some of them. A sync needs none of its own, and mostly waits for polls.
 const siteParallelism, syncParallelism = 8, 64
 
-// Commands are the commands of Replication that a Site repeats.
-type Commands interface {
-	Sync(ctx context.Context, ref Ref) (*api.Result, error)
-	Verify(ctx context.Context, volume string) (*api.Result, error)
-	Demote(ctx context.Context, ref Ref, opt api.DemoteOptions) (*api.Result, error)
-	Promote(ctx context.Context, ref Ref, opt api.PromoteOptions) (*api.Result, error)
-	Resync(ctx context.Context, ref Ref, opt api.DemoteOptions) (*api.Result, error)
-}
-
 // Site executes a command for every volume and group that is replicated with a peer. That is a loop
 // and no transaction: it continues after a refusal, and can be repeated.
 //
@@ -37,12 +28,11 @@ type Commands interface {
 // What is only a warning there is skipped or refused here.
 type Site struct {
 	service *Service
-	each    Commands
+	each    *Replication
 }
 
-// Site returns the commands for whole sites. On a node, each is s.Replication. A client passes the
-// routes of a node whose release has none for sites.
-func (s *Service) Site(each Commands) Site { return Site{s, each} }
+// Site returns the commands for whole sites.
+func (s *Service) Site() Site { return Site{s, s.Replication} }
 
 // skipped is the error for a volume or group to which a site's command does not apply.
 type skipped string

@@ -4,8 +4,8 @@ import (
 	"context"
 	"time"
 
-	"clade/cluster/admin/token"
 	"clade/cluster/api"
+	"clade/cluster/token"
 	"clade/membership"
 )
 

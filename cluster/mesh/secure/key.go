@@ -10,7 +10,7 @@ import (
 	"fmt"
 	"math/big"
 
-	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/tlsauth"
 	"clade/membership"
 )
 

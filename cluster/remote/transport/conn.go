@@ -12,7 +12,7 @@ import (
 	"time"
 	"unicode"
 
-	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/tlsauth"
 	"clade/membership"
 )
 

@@ -10,7 +10,7 @@ import (
 	"sync"
 	"time"
 
-	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/tlsauth"
 	"clade/membership"
 )
 

@@ -14,7 +14,7 @@ import (
 	"time"
 
 	"clade/cluster/mesh"
-	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/tlsauth"
 )
 
 // Machines that found a cluster anew together can no longer rely on the cluster's keys. An operator types one token on each of them. Both sides prove

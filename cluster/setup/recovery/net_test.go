@@ -5,7 +5,7 @@ import (
 	"testing"
 
 	"clade/cluster/mesh"
-	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/tlsauth"
 )
 
 // Both sides get an error.

@@ -14,9 +14,9 @@ import (
 	"time"
 
 	"clade/cluster/local/datadir"
-	"clade/cluster/mesh/tlsauth"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
+	"clade/cluster/tlsauth"
 	"clade/membership"
 )
 

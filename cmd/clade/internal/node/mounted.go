@@ -5,9 +5,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin/token"
 	"clade/cluster/daemon"
 	"clade/cluster/local/datadir"
+	"clade/cluster/token"
 	"clade/cmd/clade/internal/cli"
 )
 

@@ -14,7 +14,7 @@ import (
 	"encoding/hex"
 	"fmt"
 
-	"clade/cluster/mesh/tlsauth"
+	"clade/cluster/tlsauth"
 )
 
 const (
