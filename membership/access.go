@@ -33,6 +33,10 @@ type Access struct {
 	Detached     Hosts          `json:"detached,omitempty"`     // only names; see MayUnfence
 
 	Former FormerAttachments `json:"former,omitzero"` // feature level 16
+
+	// Shared says that the volume is meant for several hosts at the same time. It outlasts a detach,
+	// so that a fenced host can return. Feature level 17.
+	Shared bool `json:"shared,omitempty"`
 }
 
 // Admits reports whether the host with the given address may use the volume.
@@ -78,12 +82,16 @@ type VolumeAttach struct {
 	Exclusive bool          `json:"exclusive,omitempty"` // fail if any other host is attached
 	NVMe      bool          `json:"nvme,omitempty"`      // over NVMe/TCP; an attached host keeps its transport
 	Seen      uint64        `json:"seen,omitempty"`      // see AccessChange
+	Shared    bool          `json:"shared,omitempty"`    // sets Access.Shared, which Exclusive clears
 }
 
 // CommandType returns the tag on the wire.
 func (*VolumeAttach) CommandType() string { return "attach" }
 
 func (c *VolumeAttach) needs() Capability {
+	if c.Shared {
+		return CapShared
+	}
 	if c.NVMe {
 		return CapNVMe
 	}
@@ -93,7 +101,8 @@ func (c *VolumeAttach) needs() Capability {
 // Text names the volume and the hosts.
 func (c *VolumeAttach) Text(s *State) string {
 	return s.accessText("attach", c.Vol, c.Hosts) + flagText("everybody", c.Everybody) +
-		flagText("force", c.Force) + flagText("exclusive", c.Exclusive) + flagText("nvme", c.NVMe)
+		flagText("force", c.Force) + flagText("exclusive", c.Exclusive) + flagText("nvme", c.NVMe) +
+		flagText("shared", c.Shared)
 }
 
 // Volume implements AccessChange.
@@ -127,14 +136,17 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	switch {
 	case c.Everybody && c.Exclusive:
 		return void("a volume cannot be both exclusive and open to all: %w", ErrInvalid)
+	case c.Shared && c.Exclusive:
+		return void("a volume cannot be both exclusive and shared: %w", ErrInvalid)
 	case was.ShutOut > c.Seen || (c.Everybody && was.LetIn > c.Seen):
 		return Result{Err: ErrOvertaken}
 	case c.Everybody: // this also ends the attachments, so it counts in both directions
 		w.Access.Restricted, w.Access.Hosts, w.Access.Detached = false, nil, nil
 		w.Access.ShutOut, w.Access.Former = s.Applied, s.formerAfter(was, nil)
 	case c.Exclusive && len(others) > 0:
-		return void("volume %s is %w: it is attached to %s; detach first", s.VolumeName(c.Vol),
-			ErrInUse, strings.Join(others.Names(), ", "))
+		return void("volume %s is %w: it is attached to %s. To fence that host: clade volume detach %s %s. "+
+			"If the hosts coordinate their writes, attach with --shared", s.VolumeName(c.Vol), ErrInUse,
+			strings.Join(others.Names(), ", "), s.addresses(v), strings.Join(others.Names(), " "))
 	case len(others)+len(hosts) > MaxAttached:
 		return void("volume %s may be attached to %d hosts at most: %w", s.VolumeName(c.Vol), MaxAttached, ErrNoSpace)
 	default:
@@ -152,9 +164,13 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 		return Result{Err: err}
 	}
 	w.Access.LetIn = s.Applied
+	w.Access.Shared = c.Shared || (was.Shared && !c.Exclusive) || s.impliesSharing(w.Access.Hosts)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }
+
+// impliesSharing reports whether a volume with these hosts is shared without having been told so.
+func (s *State) impliesSharing(attached Hosts) bool { return s.Has(CapShared) && len(attached) > 1 }
 
 // VolumeDetach revokes the access of hosts to a volume. It succeeds for hosts that are not
 // attached. After the last host is detached, no host may use the volume.

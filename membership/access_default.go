@@ -1,5 +1,7 @@
 package membership
 
+import "slices"
+
 // SetDefaultAccess chooses whether new volumes are closed to all hosts, unless their Create says
 // otherwise. Existing volumes do not change.
 type SetDefaultAccess struct {
@@ -33,5 +35,23 @@ func (c *Create) access(s *State) Access {
 	for _, name := range c.Hosts {
 		a.Hosts, a.LetIn = a.Hosts.with(s.Hosts.Named(name).attachment(c.NVMe, s.Applied)), s.Applied
 	}
+	a.Shared = s.impliesSharing(a.Hosts)
 	return a
+}
+
+// upgradeAccess closes future volumes to all hosts. Existing ones keep their hosts, and are shared
+// if they have several, counting those that a fence agent may attach again.
+func (s *State) upgradeAccess() {
+	s.Defaults.Closed = true
+	for _, v := range s.Volumes {
+		hosts := slices.Concat(v.Access.Hosts, v.Access.Detached)
+		if v.Trash != nil {
+			hosts = append(hosts, v.Trash.Hosts...)
+		}
+		if s.impliesSharing(hosts) {
+			w := *v
+			w.Access.Shared = true
+			s.putVolume(&w)
+		}
+	}
 }

@@ -10,7 +10,8 @@ import (
 type VolumeDefaults struct {
 	Closed bool      // they admit no host unless they say so; feature level 11
 	Class  DiskClass // empty: Clade chooses; feature level 12
-	Strict bool      // feature level 13
+
+	Strictness // feature level 13
 
 	ManualDefragment bool // see SetAutoDefragment; feature level 13
 	AwaitedNodes     int  // see AwaitNodes; feature level 14

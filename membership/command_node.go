@@ -226,6 +226,7 @@ func (c *NodeRemove) apply(s *State, h Header) Result {
 	s.Disks = slices.DeleteFunc(s.Disks, func(d Disk) bool { return d.Node == c.Node })
 	Classes(s.Disks).changed(s)
 	s.Nodes = slices.DeleteFunc(s.Nodes, func(n Node) bool { return n.ID == c.Node })
+	s.followNodes()
 	return Result{Node: c.Node}
 }
 
@@ -251,6 +252,8 @@ type NodeBoot struct {
 	Term  raid.Term   `json:"term"`
 	Proof bool        `json:"proof"`
 	Info  NodeInfo    `json:"info"`
+
+	Physical bool `json:"physical,omitempty"` // no hypervisor can pause the node; feature level 17
 }
 
 // CommandType returns the tag on the wire.
@@ -285,6 +288,8 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 	n.Addr, n.Host, n.MaxFeature, n.SANPaths = c.Info.Addr, c.Info.Host, c.Info.MaxFeature, c.Info.SANPaths
 	n.ClockMark = 0 // its host may have rebooted, which restarts the clock
 	n.runsOn(s, c.Info.Machine)
+	n.Virtual = s.Has(CapAutoStrict) && !c.Physical
+	s.followNodes()
 	s.undoOrphanedCutovers()
 	return Result{Node: n.ID, Term: n.Term}
 }
@@ -387,6 +392,8 @@ type SetFeatureLevel struct {
 	Level int `json:"level"`
 
 	Keys []KeyOf `json:"keys,omitempty"` // of all nodes, for the level from which on nodes are known by their keys
+	// Physical lists the nodes that no hypervisor can pause. Only the step to CapAutoStrict reads it.
+	Physical []raid.NodeID `json:"physical,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -415,7 +422,14 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 	if CapMachines.At(c.Level) && !s.Has(CapMachines) {
 		c.raiseDomains(s)
 	}
+	was := s.FeatureLevel
 	s.FeatureLevel = c.Level
+	if s.Has(CapShared) && !CapShared.At(was) {
+		s.upgradeAccess()
+	}
+	if s.Has(CapAutoStrict) && !CapAutoStrict.At(was) {
+		s.upgradeStrictness(c.Physical)
+	}
 	Racks(s.Nodes).recordTolerance(s)
 	return Result{}
 }

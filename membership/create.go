@@ -135,7 +135,7 @@ func (c *Create) apply(s *State, h Header) Result {
 	}
 	slices.SortFunc(d.Members, func(a, b raid.Member) int { return cmp.Compare(a.Disk, b.Disk) })
 	v := &Volume{Data: d, Slot: c.Slot, Name: c.Name, Identity: c.identity(s, id, d.Members), Domain: c.domain(s),
-		Strict: c.StrictIn(s), CreatedMs: c.CreatedMs}
+		Strictness: c.strictness(s), CreatedMs: c.CreatedMs}
 	v.Choice.DefaultRack = c.defaultsToRack(v.Domain)
 	c.pooled(v)
 	v.Access = c.access(s)

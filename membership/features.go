@@ -136,6 +136,9 @@ const (
 	CapDiskSwap      Capability = 16 // DiskAttach.Missing; an attach may exchange the disks of two nodes
 	CapTrash         Capability = 16 // Volume.Deletion: protection and the trash
 	CapActivatedSize Capability = 16 // Volume.GrownFromBytes
+
+	CapShared     Capability = 17 // Access.Shared; an upgrade closes new volumes to all hosts
+	CapAutoStrict Capability = 17 // volumes are strict unless all nodes are physical machines
 )
 
 // At reports whether a cluster at the given feature level has the capability.

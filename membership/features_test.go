@@ -138,7 +138,8 @@ func TestNewCommandsAndFieldsRequireANewLevel(t *testing.T) {
 			fieldsOf(reflect.ValueOf(row.empty()), typ, "", func(path string, _ reflect.Value) { paths = append(paths, path) })
 			for _, path := range paths {
 				// Like the public key, the machine in cluster_init is never seen by an older node.
-				if slices.Contains(known, path) || slices.Contains(c.alone, path) ||
+				// Only the step to level 17 reads the physical nodes, and every node knows that level then.
+				if slices.Contains(known, path) || slices.Contains(c.alone, path) || path == "feature_level physical" ||
 					strings.HasPrefix(path, "cluster_init node machine") {
 					continue
 				}

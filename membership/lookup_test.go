@@ -117,7 +117,7 @@ func TestTheDiskFormatFollowsTheFeatureLevel(t *testing.T) {
 }
 
 func TestWhichNewVolumesAreStrict(t *testing.T) {
-	byDefault := &State{Defaults: VolumeDefaults{Strict: true}}
+	byDefault := &State{Defaults: VolumeDefaults{Strictness: Strictness{Strict: true}}}
 	expect(t, "on request", (&Create{Strict: true}).StrictIn(new(State)), true)
 	expect(t, "by default", new(Create).StrictIn(byDefault), true)
 	expect(t, "an exception", (&Create{NotStrict: true}).StrictIn(byDefault), false)

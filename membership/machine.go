@@ -34,7 +34,12 @@ func (m Machine) needs() Capability {
 	return capBase
 }
 
-func (c *NodeBoot) needs() Capability { return c.Info.Machine.needs() }
+func (c *NodeBoot) needs() Capability {
+	if c.Physical {
+		return CapAutoStrict
+	}
+	return c.Info.Machine.needs()
+}
 
 // At returns the part of i that may be proposed at a feature level.
 func (i NodeInfo) At(level int) NodeInfo {

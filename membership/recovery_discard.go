@@ -259,7 +259,7 @@ func (r *reunion) adopted(v *Volume) *Volume {
 		}
 	}
 	w := *theirs
-	w.Slot, w.Name, w.Labels, w.Limit, w.Strict = v.Slot, v.Name, v.Labels, v.Limit, v.Strict
+	w.Slot, w.Name, w.Labels, w.Limit, w.Strictness = v.Slot, v.Name, v.Labels, v.Limit, v.Strictness
 	w.Access, w.Control = v.Access, v.Control
 	if !slices.Equal(w.Exports, v.Exports) {
 		w.Exports = nil

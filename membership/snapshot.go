@@ -105,6 +105,8 @@ type snapshotJSON struct {
 
 	TrashSeconds int64 `json:"trash_seconds,omitempty"` // feature level 16
 
+	DefaultStrictChosen bool `json:"default_strict_chosen,omitempty"` // feature level 17
+
 	History  History   `json:"history,omitzero"`   // feature level 15
 	Discards []Discard `json:"discards,omitempty"` // feature level 15
 }
@@ -133,6 +135,7 @@ func (s *State) Snapshot() []byte {
 	}
 	j.History = s.Recoveries.History
 	j.Discards = s.Recoveries.Discards
+	j.DefaultStrictChosen = s.Defaults.StrictChosen
 	for _, v := range s.Volumes {
 		d := *v.Data
 		d.Extents = nil
@@ -218,7 +221,8 @@ func Restore(data []byte) (*State, error) {
 		Credentials: j.Credentials,
 		Recoveries:  Recoveries{Ancestors: j.Ancestors, Unknown: j.Unknown, LastApplied: j.Founded, Floors: j.Floors},
 		Moving:      j.Moving, Hosts: j.Hosts, Replication: j.Replication,
-		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass, Strict: j.DefaultStrict,
+		Defaults: VolumeDefaults{Closed: j.DefaultClosed, Class: j.DefaultClass,
+			Strictness:       Strictness{j.DefaultStrict, j.DefaultStrictChosen},
 			AwaitedNodes:     j.AwaitedNodes,
 			TrashSeconds:     j.TrashSeconds,
 			ManualDefragment: j.ManualDefragment},

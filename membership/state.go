@@ -78,6 +78,8 @@ type Node struct {
 
 	Duties     Duties `json:"duties,omitempty"`      // this and the following: feature level 15
 	LostDuties Duties `json:"lost_duties,omitempty"` // those of the node that it replaced, until it has them too
+
+	Virtual bool `json:"virtual,omitempty"` // it has run, and maybe not on a physical machine; feature level 17
 }
 
 // DiskState says whether a disk can be used.
@@ -161,12 +163,12 @@ type Volume struct {
 	Domain   FailureDomain `json:"domain"`
 	// Separating says that Domain is new, and that shards which share a domain must still migrate
 	// apart. Feature level 9.
-	Separating bool        `json:"parting,omitempty"`
-	Strict     bool        `json:"strict"`           // strict lease: disks confirm each read (A.2, B: C18)
-	Handoff    raid.NodeID `json:"handoff"`          // the owner should release the volume to this node; 0: none
-	Placed     raid.NodeID `json:"placed,omitempty"` // an operator's choice of owner, kept while it serves; 0: any
-	CreatedMs  int64       `json:"created_ms"`       // Unix time by the proposer's clock; for people
-	Control    aoe.Control `json:"control"`
+	Separating bool `json:"parting,omitempty"`
+	Strictness
+	Handoff   raid.NodeID `json:"handoff"`          // the owner should release the volume to this node; 0: none
+	Placed    raid.NodeID `json:"placed,omitempty"` // an operator's choice of owner, kept while it serves; 0: any
+	CreatedMs int64       `json:"created_ms"`       // Unix time by the proposer's clock; for people
+	Control   aoe.Control `json:"control"`
 	// GivenUp lists disks that were replaced while the volume needed them: their data are lost.
 	GivenUp raid.DiskSet `json:"given_up,omitempty"`
 	growthState

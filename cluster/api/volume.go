@@ -38,6 +38,7 @@ type Volume struct {
 	Node           string      `json:"node" doc:"The node that serves the volume; empty if there is none"`
 	Access         string      `json:"access" doc:"Who may use the volume: open, hosts or nobody"`
 	Hosts          []string    `json:"hosts" doc:"Names of the attached hosts"`
+	Shared         bool        `json:"shared,omitempty" doc:"Further hosts may be attached while it is in use"`
 	Clients        []Initiator `json:"clients" doc:"Initiators that use or have used the volume"`
 	Limit          Limit       `json:"limit"`
 	Origin         *Origin     `json:"origin,omitempty" doc:"Present if it was created as a clone"`
@@ -182,6 +183,7 @@ type Attachment struct {
 type AttachOptions struct {
 	Force     bool `query:"force" doc:"On the first attach, fence other hosts that have the volume open"`
 	Exclusive bool `query:"exclusive" doc:"Reject the request if another host is attached"`
+	Shared    bool `query:"shared" doc:"Allow several hosts to use the volume at the same time, from now on"`
 	NVMe      bool `query:"nvme" doc:"Attach over NVMe/TCP. Implied for a host without MACs"`
 
 	Seen uint64 `query:"seen" doc:"From /v1/sync. Reject the request if it could undo a later change"`
@@ -200,6 +202,7 @@ type AccessUpdate struct {
 	Everybody bool     `json:"everybody,omitempty" doc:"Instead of hosts: open the volume to all hosts, or close it"`
 	Force     bool     `json:"force,omitempty" doc:"Fence other hosts that use a volume which is open to all"`
 	Exclusive bool     `json:"exclusive,omitempty" doc:"Reject an attach if another host is attached"`
+	Shared    bool     `json:"shared,omitempty" doc:"Allow several hosts to use the volume at the same time"`
 	NVMe      bool     `json:"nvme,omitempty" doc:"Attach over NVMe/TCP. Implied for hosts without MACs"`
 	By        string   `json:"by,omitempty" doc:"Reject a detach unless this host is attached"`
 

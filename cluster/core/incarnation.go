@@ -22,6 +22,7 @@ func (n *Node) bootStep() {
 	}
 	if ask != nil {
 		ask.Info = n.opt.Info.At(n.group.State().FeatureLevel)
+		ask.Physical = !n.opt.Virtual && n.group.State().Has(membership.CapAutoStrict)
 		n.ready.proposeRepeated(ask)
 	}
 	n.book.machine.step(&n.ready, n.front, n.lease.Term(), n.opt.Info.Machine)
@@ -112,7 +113,7 @@ func (n *Node) beatAfter(ns int64) {
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
 	hb.Duties, hb.Notices = m.Duties, m.Notices
 	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
-	hb.ClusterMbit = m.ClusterMbit
+	hb.ClusterMbit, hb.Physical = m.ClusterMbit, !n.opt.Virtual
 	if n.leader.planner != nil {
 		hb.LinkHolds = n.leader.planner.LinkHolds(n.now)
 	}

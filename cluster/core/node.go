@@ -31,6 +31,7 @@ type Options struct {
 	Cluster     membership.UUID
 	Shelf       uint16
 	Info        membership.NodeInfo
+	Virtual     bool               // a hypervisor may pause the node
 	Release     string             // name of the program's release, for people
 	Storage     raft.Storage       // reads only; Effects.Raft is executed against the same store
 	Revoked     []lease.Revoked    // durable, from earlier processes

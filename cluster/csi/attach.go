@@ -143,6 +143,7 @@ func (c *controller) ControllerPublishVolume(ctx context.Context, req *spec.Cont
 			out.PublishContext[discardKey] = "true"
 		}
 		attach := &resources.AccessUpdate{Hosts: []string{name}, Exclusive: !u.shared, NVMe: h.nqn != ""}
+		attach.Shared = u.shared && membership.CapShared.At(s.FeatureLevel) // older nodes reject the key
 		if attach.NVMe {
 			out.PublishContext[listenersKey] = strings.Join(s.NVMeAddresses(), ",")
 		}

@@ -218,7 +218,7 @@ func (r *Runtime) addKeys(ctx context.Context, q *wire.AdminRequest) error {
 		if err != nil {
 			return err
 		}
-		q.Command = &membership.SetFeatureLevel{Level: c.Level, Keys: keys}
+		q.Command = &membership.SetFeatureLevel{Level: c.Level, Keys: keys, Physical: c.Physical}
 	case *membership.NodeKey:
 		switch {
 		case c.Node == r.id.Node:

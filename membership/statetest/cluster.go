@@ -31,7 +31,7 @@ func New(t *testing.T, level, nodes, disksPerNode int) *Cluster {
 	begin, end := &membership.VotersBegin{LV: 1}, &membership.VotersEnd{LV: 2}
 	for i := 1; i <= nodes; i++ {
 		id := raid.NodeID(i)
-		c.Must(id, &membership.NodeBoot{Node: id, Info: Info(i, level)})
+		c.Must(id, &membership.NodeBoot{Node: id, Info: Info(i, level), Physical: membership.CapAutoStrict.At(level)})
 		begin.New, end.Reported = append(begin.New, id), append(end.Reported, membership.NodeTerm{Node: id, Term: 1})
 	}
 	if nodes > 1 {

@@ -141,7 +141,7 @@ func (s *Service) Attach(ctx context.Context, volume, host string, opt api.Attac
 		return nil, false, err
 	}
 	c := &membership.VolumeAttach{Vol: v.ID, Hosts: []string{h.Name}, Force: opt.Force, Exclusive: opt.Exclusive,
-		NVMe: opt.NVMe}
+		NVMe: opt.NVMe, Shared: opt.Shared}
 	if err := s.cluster.changeAccess(ctx, st, opt.Seen, c); err != nil {
 		return nil, false, err
 	}
@@ -184,8 +184,8 @@ func (s *Service) ChangeAccess(ctx context.Context, volume string, change api.Ac
 	switch {
 	case change.Everybody == (len(change.Hosts) > 0):
 		return invalid("give either hosts or everybody")
-	case change.Detach && (change.Exclusive || change.NVMe), !change.Detach && change.By != "":
-		return invalid("exclusive and nvme are options of an attach, and by of a detach")
+	case change.Detach && (change.Exclusive || change.Shared || change.NVMe), !change.Detach && change.By != "":
+		return invalid("exclusive, shared and nvme are options of an attach, and by of a detach")
 	}
 	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
@@ -200,7 +200,7 @@ func AccessCommand(vol raid.VolumeID, change *api.AccessUpdate) membership.Acces
 		return &membership.VolumeDetach{Vol: vol, Hosts: change.Hosts,
 			Everybody: change.Everybody, Force: change.Force, By: change.By}
 	}
-	return &membership.VolumeAttach{Vol: vol, Hosts: change.Hosts,
+	return &membership.VolumeAttach{Vol: vol, Hosts: change.Hosts, Shared: change.Shared,
 		Everybody: change.Everybody, Force: change.Force, Exclusive: change.Exclusive, NVMe: change.NVMe}
 }
 
@@ -213,6 +213,9 @@ func (g gateway) changeAccess(ctx context.Context, st *Status, seen uint64, c me
 	}
 	if attach, ok := c.(*membership.VolumeAttach); ok {
 		if err := CheckTransport(&st.Cluster, attach.Hosts, attach.NVMe); err != nil {
+			return err
+		}
+		if err := g.checkSharing(ctx, st, attach); err != nil {
 			return err
 		}
 	}

@@ -52,8 +52,8 @@ func volumeOf(v *report.VolumeStatus, running []api.Operation) *api.Volume {
 		AllocatedBytes: v.AllocatedBytes, WrittenBytes: v.WrittenBytes, Tolerates: v.Tolerates,
 		Layout: v.Layout, FailureDomain: string(v.Domain), Health: v.Health, Condition: v.Condition, Node: v.OwnerName,
 		Access: cmp.Or(v.Access, api.AccessOpen), Hosts: append([]string{}, v.Attached...), NVMe: v.NVMe,
-		Reservation: v.Reservation,
-		Origin:      originOf(v.Origin), Clones: append([]string{}, v.Clones...),
+		Reservation: v.Reservation, Shared: v.Shared,
+		Origin: originOf(v.Origin), Clones: append([]string{}, v.Clones...),
 		Labels: v.Labels, Operations: []api.Operation{}, Replication: v.Replication, Group: v.Group, Backups: v.Backups,
 	}
 	out.Class, out.ClassNamed = string(v.Class), v.ClassNamed

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/backup/blocks"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // SalvageAdvice is the next step after a restore or an extract has met damage.
@@ -273,7 +274,9 @@ func (r *runner) configure(ctx context.Context, j *Job) error {
 			}
 		}
 		for _, x := range m.attachments {
-			if _, err := r.cluster.Attach(ctx, volume, x.Host, api.AttachOptions{NVMe: x.NVMe}); err != nil {
+			opt := api.AttachOptions{NVMe: x.NVMe} // the first host may open the volume before the second is attached
+			opt.Shared = len(m.attachments) > 1 && membership.CapShared.At(r.status.FeatureLevel)
+			if _, err := r.cluster.Attach(ctx, volume, x.Host, opt); err != nil {
 				return err
 			}
 			if !slices.Contains(m.Hosts, x.Host) {

@@ -31,7 +31,7 @@ func exportConf(mv *membership.Volume, x *membership.Export) *membership.Volume 
 	d := *mv.Data
 	d.ID, d.Size, d.Extents = x.ID, x.SizeBytes, nil // it uses its volume's extents
 	c := &membership.Volume{Data: &d, Slot: x.Slot, Name: mv.Name + "@" + x.Name, Identity: x.Identity,
-		Strict: mv.Strict, Access: mv.Access}
+		Strictness: mv.Strictness, Access: mv.Access}
 	c.Control.Mask = mv.Control.Mask
 	return c
 }

@@ -48,7 +48,7 @@ func servedWithDisk(t *testing.T, slot membership.Slot, record *lease.Record) (*
 		NodeName: "n1", Node: info})
 	must(&membership.DiskAdd{Node: 1, UUID: membership.UUID{2}, CapacityMiB: 1 << 10, Label: "d"})
 	must(&membership.Create{Slot: slot, Name: "v", SizeBytes: 64 << 20, Layout: raid.Layout{K: 1, UnitBytes: 4 << 10}})
-	must(&membership.NodeBoot{Node: 1, Info: info})
+	must(&membership.NodeBoot{Node: 1, Info: info, Physical: true})
 	must(&membership.Takeover{Vol: 1, Next: 1, Node: 1, Term: s.Node(1).Term})
 
 	fr := New(Config{Node: 1, Paths: 1, CacheBytes: 1 << 20}, record)

@@ -58,7 +58,7 @@ func (s *Status) addHosts(state *membership.State) {
 	for i, v := range state.Volumes {
 		x := &s.Volumes[i]
 		x.Access, x.Attached = accessText(&v.Access), v.Access.Hosts.Names()
-		x.FormerHosts = v.Access.FormerHosts()
+		x.FormerHosts, x.Shared = v.Access.FormerHosts(), v.Access.Shared
 		x.NVMe = nvmeAttachments(state, v)
 		x.Reservation = reservationOf(&v.Access)
 		for _, name := range x.Attached {

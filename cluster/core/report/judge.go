@@ -106,7 +106,7 @@ func (w *View) nodes(out *Status) {
 			Machine:  row.MachineID(), Rack: row.Rack}
 		x.addListeners(row)
 		if h := w.heard(row.ID); h != nil {
-			x.HeardNs, x.Release = w.NowNs-h.AtNs, h.Said.Release
+			x.HeardNs, x.Release, x.Physical = w.NowNs-h.AtNs, h.Said.Release, h.Said.Physical
 			x.NoAlerts = h.Said.Duties&membership.DutyAlerts == 0
 			if x.State != "down" { // otherwise its last report says nothing about its paths now
 				x.Paths = h.Said.Paths

@@ -100,6 +100,8 @@ type NodeStatus struct {
 	MaxFeature int    `json:"max_feature"`
 	Release    string `json:"release,omitempty"` // release of its program; empty: not reported
 
+	Physical bool `json:"physical,omitempty"` // it reports that it runs on no hypervisor
+
 	PublicKey membership.PublicKey `json:"public_key,omitzero"` // key with which it proves its identity
 
 	NoAlerts bool `json:"-"` // it has no notify command, or its release does not report that
@@ -219,6 +221,8 @@ type VolumeStatus struct {
 	Access   string       `json:"access"`          // who may use it: AccessOpen, AccessHosts or AccessNobody
 	Attached []string     `json:"attached"`        // names of the hosts that may
 	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
+
+	Shared bool `json:"shared,omitempty"` // further hosts may be attached while it is in use
 
 	// The hosts that have lost an attachment; missing: the cluster has not recorded them all.
 	FormerHosts []string `json:"former_hosts,omitzero"`

@@ -52,6 +52,8 @@ type ProcessReport struct {
 	Duties  membership.Duties `json:",omitempty"`
 	Notices []Notice          `json:",omitempty"`
 
+	Physical bool `json:",omitempty"` // no hypervisor can pause the node
+
 	ClusterMbit int             `json:",omitempty"` // the speed of its cluster interface; 0: unknown
 	LinkHolds   []plan.LinkHold `json:",omitempty"` // only from the leader
 }

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"cmp"
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,18 +13,22 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 func volumeAttachCommand(env *commandEnv) *cobra.Command {
 	var c api.AccessUpdate
 	var dryRun bool
 	cmd := &cobra.Command{
-		Use: "attach VOLUME HOST...", Short: "Allow only the given hosts to use a volume", Args: hostArgs(&c.Everybody),
-		Long: `Allow only the given hosts to use a volume. Register hosts first with 'clade host add'.
+		Use: "attach VOLUME HOST...", Short: "Allow hosts to use a volume", Args: hostArgs(&c.Everybody),
+		Long: `Allow hosts to discover and use a volume. Register hosts first with 'clade host add'.
 
-A new volume is open to all hosts on the SAN. After the first attach, only attached hosts
-can discover and use it. The first attach is refused while other hosts have the volume
-open: name them too, or fence them with --force. Later attaches add hosts.
+Attaching a further host while another one uses the volume needs --shared. That is for
+hosts that coordinate their writes, as with a cluster file system or Pacemaker. A volume
+that has had --shared or several hosts stays shared, until an attach with --exclusive.
+
+If the volume is open to all hosts, the first attach excludes the others. It is refused
+while they have the volume open: name them too, or fence them with --force.
 
 A host uses a volume over either AoE or NVMe/TCP. To change that, detach the host first.
 
@@ -37,8 +40,9 @@ Separate several volumes with commas, as in db,logs.`,
 	cmd.Flags().BoolVar(&c.Force, "force", false, "fence other hosts that have the volume open")
 	cmd.Flags().BoolVar(&c.NVMe, "nvme", false, nvmeFlagHelp)
 	cmd.Flags().BoolVar(&c.Exclusive, "exclusive", false, "refuse if any other host is attached")
-	cmd.Flags().BoolVar(&c.Everybody, "everybody", false,
-		"remove all attachments, and open the volume to all hosts again")
+	cmd.Flags().BoolVar(&c.Shared, "shared", false, "allow several hosts to use the volume at the same time")
+	cmd.Flags().BoolVar(&c.Everybody, "everybody", false, "remove all attachments, and open the volume to all hosts")
+	cmd.MarkFlagsMutuallyExclusive("exclusive", "shared")
 	return env.repeat.addFlag(cli.ExitByCode(cli.WithDryRun(&dryRun, cmd)))
 }
 
@@ -80,6 +84,7 @@ type volumeAccess struct {
 	Volume   string   `json:"volume"`
 	Access   string   `json:"access"`
 	Attached []string `json:"attached"`
+	Shared   bool     `json:"shared,omitempty"`
 
 	NVMe []api.NVMeAttachment `json:"nvme,omitempty"`
 }
@@ -112,7 +117,7 @@ func changeAccess(env *commandEnv, change *api.AccessUpdate, dryRun *bool) func(
 			warnIfOpenWithoutSAN(cmd, env.node, v)
 			text := fmt.Sprintf("volume %s is %s", named(v), accessText(v))
 			text += connectAdvice(cmd, env.node, v, change.Hosts)
-			return outcome{volumeAccess{v.Address, v.Access, v.Attached, v.NVMe}, text}, nil
+			return outcome{volumeAccess{v.Address, v.Access, v.Attached, v.Shared, v.NVMe}, text}, nil
 		})
 	}
 }
@@ -121,7 +126,8 @@ func changeAccess(env *commandEnv, change *api.AccessUpdate, dryRun *bool) func(
 func isAttached(volumes []report.VolumeStatus, change *api.AccessUpdate) bool {
 	return !slices.ContainsFunc(volumes, func(v report.VolumeStatus) bool {
 		lacks := func(host string) bool { return !slices.Contains(v.Attached, host) }
-		return change.Everybody != (v.Access == report.AccessOpen) || slices.ContainsFunc(change.Hosts, lacks)
+		shares := change.Shared && !v.Shared
+		return shares || change.Everybody != (v.Access == report.AccessOpen) || slices.ContainsFunc(change.Hosts, lacks)
 	})
 }
 
@@ -132,13 +138,23 @@ func rehearseAccess(cmd *cobra.Command, env *commandEnv, volumes []report.Volume
 	verb := "attached to"
 	if change.Detach {
 		verb = "detached from"
-	} else if err := checkTransport(cmd.Context(), env.node, change); err != nil {
+	}
+	s, err := env.node.Status(cmd.Context())
+	if err != nil {
 		return err
 	}
 	out := joinDryRuns(nil)
 	for i := range volumes {
 		v := &volumes[i]
-		if _, err := env.node.plan(cmd.Context(), service.AccessCommand(v.ID, change)); err != nil {
+		c := service.AccessCommand(v.ID, change)
+		if attach, ok := c.(*membership.VolumeAttach); ok {
+			err := cmp.Or(service.CheckTransport(s.Status, attach.Hosts, attach.NVMe),
+				service.CheckSharing(s.Status, v, attach))
+			if err != nil {
+				return env.node.explain(err)
+			}
+		}
+		if _, err := env.node.plan(cmd.Context(), c); err != nil {
 			return err
 		}
 		out.Effects = append(out.Effects, fmt.Sprintf("Volume %s is %s %s.", named(v), verb, hosts))
@@ -159,14 +175,6 @@ func rehearseAccess(cmd *cobra.Command, env *commandEnv, volumes []report.Volume
 	return env.out.dryRun(cmd, out)
 }
 
-func checkTransport(ctx context.Context, t *Target, change *api.AccessUpdate) error {
-	s, err := t.Status(ctx)
-	if err != nil {
-		return err
-	}
-	return t.explain(service.CheckTransport(s.Status, change.Hosts, change.NVMe))
-}
-
 func losesAccess(v *report.VolumeStatus, host string, change *api.AccessUpdate) bool {
 	listed := change.Everybody || slices.Contains(change.Hosts, host)
 	if change.Detach {
@@ -179,12 +187,16 @@ func losesAccess(v *report.VolumeStatus, host string, change *api.AccessUpdate) 
 func accessText(v *report.VolumeStatus) string {
 	switch v.Access {
 	case report.AccessHosts:
+		sharing := ""
+		if v.Shared && len(v.Attached) == 1 { // otherwise it is obvious
+			sharing = ", and shared"
+		}
 		return "attached to " + strings.Join(cli.Texts(v.Attached, func(host string) string {
 			if v.NVMeOf(host) != nil {
 				return host + " (NVMe/TCP)"
 			}
 			return host
-		}), ", ")
+		}), ", ") + sharing
 	case report.AccessNobody:
 		return "not attached to any host"
 	}

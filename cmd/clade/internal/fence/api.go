@@ -222,6 +222,7 @@ func (a *apiBackend) attach(ctx context.Context, node *client.Client, s *report.
 	}
 	for _, v := range volumes {
 		id, opt := api.VolumeByID(uint64(v.ID)), api.AttachOptions{NVMe: overNVMe}
+		opt.Shared = membership.CapShared.At(s.FeatureLevel) // older nodes reject the option
 		if a.recorded(s, h.Name, v) {
 			if !admits(v.VolumeStatus, h.Name) {
 				return errStale(h.Name, v.Address)
