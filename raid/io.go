@@ -15,6 +15,10 @@ type IO struct {
 	Mapped bool   // Write: Req does not give the location of the bytes
 	Era    uint32 // the caller starts a new era when it learns that a Base write was dropped
 
+	// Ordered marks a write that commits no earlier than any write that was admitted before it.
+	// Other writes keep their order only if they share a row.
+	Ordered bool
+
 	// Background says that no host waits for the request: it belongs to a flatten, a transfer or
 	// the block map. Rebuilds are not throttled for it.
 	Background bool

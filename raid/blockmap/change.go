@@ -11,10 +11,13 @@ type change struct {
 	data   [][]byte // write: of the pieces, in their order
 	items  []item   // of the write that is being translated
 	said   []uint64 // blocks of the map that say where zeros are
+
+	ordered bool // see raid.IO
 }
 
 func (c *change) begin() {
 	c.no++
+	c.ordered = false
 	clear(c.blocks)
 	clear(c.data)
 	c.blocks, c.data, c.pieces = c.blocks[:0], c.data[:0], c.pieces[:0]
@@ -83,7 +86,7 @@ func (m *Map) handChange(o *op) {
 	}
 	io := c.request(fx)
 	io.Data = fx.concat(io.Bytes, c.data...)
-	o.base, io.Base = true, true
+	o.base, io.Base, io.Ordered = true, true, c.ordered
 	io.Fresh, io.Admitted = o.fresh, m.justAdmitted(o)
 	m.hand(Write, o, io)
 }

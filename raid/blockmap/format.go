@@ -77,6 +77,7 @@ type head struct {
 	trend    trend
 	parts    uint32 // parts of the pool that may hold blocks
 	mended   uint32 // Config.Salvages when the map was last mended
+	revoked  revocation
 	lost     lostBlocks
 	clone    cloneHead
 	link     Link
@@ -134,7 +135,8 @@ const (
 	atMended        = 204 // likewise, at level 16
 	atTimezone      = 208 // likewise, at level 16; padded with zeros
 
-	atLost = atSweep + 256
+	atLost    = atSweep + 256
+	atRevoked = atSweep + 384
 )
 
 var errNoMap = errors.New("the volume's block map is damaged: its first block is invalid")
@@ -168,6 +170,7 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
 	le.PutUint32(b[atMended:], h.mended)
+	h.revoked.encode(b[atRevoked:])
 	le.PutUint64(b[atLost:], h.lost.live)
 	b[atLost+8] = byteOf(h.lost.ever)
 	h.trend.encode(b[atTrend:])
@@ -183,7 +186,7 @@ func (h *head) decode(b []byte, c *Config) error {
 	le := binary.LittleEndian
 	if isZero(b) {
 		*h = head{gen: 1, copying: Copy{ID: c.CopyOf, Discarded: c.CopyOf != [16]byte{}}}
-		h.clone.blocks, h.mended = c.Origin.Blocks, c.Salvages
+		h.clone.blocks, h.mended, h.revoked.salvages = c.Origin.Blocks, c.Salvages, c.Salvages
 		return nil
 	}
 	if [8]byte(b) != magic || !featuresKnown(b) ||
@@ -202,6 +205,7 @@ func (h *head) decode(b []byte, c *Config) error {
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
 	h.mended = le.Uint32(b[atMended:])
+	h.revoked.decode(b[atRevoked:], h)
 	h.lost = lostBlocks{live: le.Uint64(b[atLost:]), ever: b[atLost+8] == 1}
 	h.trend.decode(b[atTrend:])
 	h.link.decode(b[atReplication:])
@@ -230,6 +234,10 @@ const (
 	Grouped                      // a member of a set: see Sets
 	Marked                       // a recovery point that all replicas of its group have had
 	Point                        // with Grouped: its set was taken for replication
+
+	// Salvaged is in lists only. The snapshot is older than the last salvage, which may have
+	// changed it. Copies elsewhere have the same ID, so it must not be the base of an increment.
+	Salvaged
 )
 
 // Snapshot describes a snapshot.

@@ -50,7 +50,10 @@ type Link struct {
 	Unpinned bool // Base, Offered and Next are not pinned, because the disks were full
 	Full     bool // the unfinished copy is of a whole point, not of its changes
 	Damaged  bool // replica: its contents are unreadable, or differ from the primary's
+	WentBack bool // the volume was rewound or salvaged, and the sides have not agreed on a point since
 	State    uint8
+
+	Rewinds uint32 // raid.Volume.Rewinds, as far as the link has noted them
 
 	SyncedMs    int64  // when the primary had the contents that the replica has, by the local clock
 	IncomingMs  int64  // the same for the point that is being received
@@ -102,6 +105,7 @@ const (
 
 	atLinkGroup   = 176
 	atLinkMembers = 224
+	atLinkRewinds = 228
 )
 
 // The following lists are in the order of the format.
@@ -116,8 +120,9 @@ func (l *Link) times() [4]*int64 {
 	return [...]*int64{&l.SyncedMs, &l.IncomingMs, &l.LastMs, &l.PromotingMs}
 }
 
-func (l *Link) flags() [7]*bool {
-	return [...]*bool{&l.Stopped, &l.Resync, &l.Unpinned, &l.Full, &l.Damaged, &l.Group.Added, &l.Group.Joining}
+func (l *Link) flags() [8]*bool {
+	return [...]*bool{&l.Stopped, &l.Resync, &l.Unpinned, &l.Full, &l.Damaged, &l.Group.Added, &l.Group.Joining,
+		&l.WentBack}
 }
 
 // encode writes the link into its zeroed region. The zero Link leaves the region unused.
@@ -130,6 +135,7 @@ func (l *Link) encode(b []byte) {
 		copy(b[atLinkGroup+16*i:], id[:])
 	}
 	b[atLinkMembers] = l.Group.Members
+	le.PutUint32(b[atLinkRewinds:], l.Rewinds)
 	le.PutUint64(b[atLinkNumbers:], l.Gen)
 	le.PutUint64(b[atLinkNumbers+8:], l.SizeBytes)
 	for i, ms := range l.times() {
@@ -154,7 +160,7 @@ func (l *Link) decode(b []byte) {
 	for i, id := range l.Group.ids() {
 		*id = [16]byte(b[atLinkGroup+16*i:])
 	}
-	l.Group.Members = b[atLinkMembers]
+	l.Group.Members, l.Rewinds = b[atLinkMembers], le.Uint32(b[atLinkRewinds:])
 	l.Gen, l.SizeBytes = le.Uint64(b[atLinkNumbers:]), le.Uint64(b[atLinkNumbers+8:])
 	for i, ms := range l.times() {
 		*ms = int64(le.Uint64(b[atLinkNumbers+16+8*i:]))
@@ -268,7 +274,7 @@ func (e *Edit) apply(k *Keeper) error {
 	}
 	if r := e.Reflag; r != nil {
 		slot := k.slot(r.Gen)
-		k.table[slot].Flags, k.table[slot].ArrivedS = r.Flags&^Pinned, r.ArrivedS
+		k.table[slot].Flags, k.table[slot].ArrivedS = r.Flags&^(Pinned|Salvaged), r.ArrivedS
 		k.table[slot].Name = cmp.Or(r.Name, k.table[slot].Name)
 		k.tabled(slot)
 	}

@@ -109,6 +109,7 @@ func (m *Map) mend() {
 	if len(w.pending) == 0 {
 		m.head.lost = lostBlocks{live: w.lost, ever: m.head.lost.ever || w.lost > 0}
 		m.head.mended, m.Snapshots.mender = m.cfg.Salvages, mender{}
+		m.head.revoke(m.cfg.Salvages)
 	} else if len(m.change.blocks) == 0 {
 		return
 	}

@@ -292,6 +292,7 @@ func (k *Keeper) keep(s *Snapshot) error {
 		return ErrRetired
 	}
 	k.m.change.begin()
+	k.m.change.ordered = true // a rewind must not keep the snapshot without the writes in flight
 	s.Gen, s.Parent, s.root, s.Blocks = k.m.head.gen, k.m.head.parent, k.m.head.root, k.m.head.written
 	k.table[i] = *s
 	k.tabled(i)
@@ -400,6 +401,9 @@ func (k *Keeper) Have() (r Result, ok bool) {
 			s.BlocksAfter = after[s.Gen]
 			if k.Pin(&s) != nil {
 				s.Flags |= Pinned
+			}
+			if s.Gen < h.revoked.below {
+				s.Flags |= Salvaged
 			}
 			r.Snapshots = append(r.Snapshots, s)
 		}

@@ -106,12 +106,14 @@ func (f *forming) choose(v *raid.Volume, cand []*request) []*request {
 				r.cover(f.pass)
 			}
 		}
-		changed := false
+		changed, earlierWaits := false, false
 		for _, r := range cand {
-			if r.heldPass != turn && f.mustWait(v, r, turn, first) {
+			overtakes := r.hints.ordered && earlierWaits
+			if r.heldPass != turn && (f.mustWait(v, r, turn, first) || overtakes) {
 				r.hold(turn)
 				changed = true
 			}
+			earlierWaits = earlierWaits || r.heldPass == turn
 		}
 		if !changed {
 			break

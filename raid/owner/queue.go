@@ -45,10 +45,11 @@ type readHints struct {
 	scattered bool // a block map has located its blocks
 }
 
-// writeHints is what a block map says about the blocks that it has allocated for a write.
+// writeHints is what a block map says about a write, and the blocks that it has allocated for it.
 type writeHints struct {
 	protected []int // indexes of spans; see protectFresh
 	uncached  int   // see raid.IO
+	ordered   bool  // see raid.IO
 }
 
 // queue holds the admitted requests in order, and answers them: writes, which become batches, and
@@ -138,7 +139,7 @@ func (o *Owner) Write(nowNs int64, io *raid.IO) {
 	fits := !o.queueUses(1) || io.Admitted
 	if r := o.queue.admit(o.now, io, fits && o.writable()); r != nil {
 		o.queue.addWrite(r, io)
-		r.hints.uncached = io.Uncached
+		r.hints.uncached, r.hints.ordered = io.Uncached, io.Ordered
 		o.protectFresh(r, io.Fresh)
 		o.reads.runs.overwritten(r.spans)
 		o.written.mark(o.now, r.spans)

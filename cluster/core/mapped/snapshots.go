@@ -219,6 +219,10 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 		Scheduled:    s.Flags&blockmap.Scheduled != 0, State: "ready"}
 	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
 	out.History = replication.InHistory(s)
+	if s.Salvaged() {
+		sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d %d", s.ID, v.node.Cluster, v.ID, v.Conf.Data.Salvages))
+		out.SalvagedID = hex.EncodeToString(sum[:len(s.ID)])
+	}
 	if x := v.Conf.ExportOf(s.ID); x != nil {
 		out.Slot, out.State, out.PinnedBy = new(int(x.Slot)), "shown", []string{"export"}
 	}

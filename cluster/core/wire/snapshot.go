@@ -99,6 +99,10 @@ type Snapshot struct {
 	Received  bool `json:"received,omitempty"`  // a replica's recovery point, subject to its retention
 	History   bool `json:"history,omitempty"`   // it stems from replication, even if it is manual now
 
+	// SalvagedID is set if the snapshot is older than the volume's last salvage. It may then differ
+	// from its earlier copies, so new copies get this id instead.
+	SalvagedID string `json:"salvaged_id,omitempty"`
+
 	Set   string `json:"set,omitempty"`   // the id of the set that it is a member of
 	Group string `json:"group,omitempty"` // the name of that set's group, if it has one
 

@@ -30,7 +30,11 @@ func (t *Target) Fits(h *Header) (done bool, err error) {
 	if part.Discarded {
 		part = blockmap.Copy{}
 	}
-	switch {
+	salvaged := func(s blockmap.Snapshot) bool { return s.Salvaged() && (s.ID == h.ID || s.ID == h.Base) }
+	switch i := slices.IndexFunc(t.Has.Snapshots, salvaged); {
+	case i >= 0:
+		return false, fmt.Errorf("the volume was salvaged, so its snapshot %s may differ from the sender's; "+
+			"receive a full stream into a new volume", t.Has.Snapshots[i].Name)
 	case with(h.ID) >= 0:
 		return true, nil
 	case t.Open:
