@@ -8,7 +8,7 @@ func TestCommandsWorkAsUsersGuessThem(t *testing.T) {
 	t.Parallel()
 	s := threeDisks(t)
 	s.expect("n1", "node drain n1", "serves no volume")
-	s.expect("n1", "node drain n1 --cancel", "can serve volumes again")
+	s.expect("n1", "node drain n1 --undo", "can serve volumes again")
 	s.expect("n1", "config show", "scrub = '14d'", "spare = '30m'")
 	s.expect("n1", "config show --json", `"scrub": "14d"`)
 	running("n1", "volume create db --size 1MiB", "volume create logs --size 1MiB", "group create vm db logs",

@@ -27,7 +27,7 @@ func TestTheTokenOfRecoverIsHidden(t *testing.T) {
 		return
 	}
 	for _, args := range [][]string{{"--token", "moth"}, {"--token=moth"}} {
-		cmd := exec.Command(os.Args[0], append([]string{"-test.run=^TestTheTokenOfRecoverIsHidden$", "recover", "--plan", "--witness", "--dir",
+		cmd := exec.Command(os.Args[0], append([]string{"-test.run=^TestTheTokenOfRecoverIsHidden$", "recover", "--dry-run", "--witness", "--dir",
 			t.TempDir()}, args...)...)
 		cmd.Env = append(os.Environ(), inside+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {

@@ -219,10 +219,8 @@ func commands(path string, c *cobra.Command, out *[]string) {
 		if f.Shorthand != "" {
 			*out = append(*out, "flag "+path+" -"+f.Shorthand)
 		}
-		for _, name := range append([]string{f.Name}, cli.OtherNames(f)...) {
-			if !f.Hidden {
-				*out = append(*out, "flag "+path+" --"+name)
-			}
+		if !f.Hidden {
+			*out = append(*out, "flag "+path+" --"+f.Name)
 		}
 	})
 	for _, sub := range c.Commands() {

@@ -176,7 +176,7 @@ func TestAForcedVolumeReturnsCurrentDataOrErrors(t *testing.T) {
 			stop()
 			began := time.Now()
 			at := l.Nodes[0].Name
-			for _, args := range [][]string{{"volume", "force", "e" + fmt.Sprint(l.Spec.Shelf) + ".1", "--plan"}, {"volume", "force", "e" + fmt.Sprint(l.Spec.Shelf) + ".1", "--confirm", "vol1"}} {
+			for _, args := range [][]string{{"volume", "force", "e" + fmt.Sprint(l.Spec.Shelf) + ".1", "--dry-run"}, {"volume", "force", "e" + fmt.Sprint(l.Spec.Shelf) + ".1", "--confirm", "vol1"}} {
 				out, err := l.Run(ctx, 0, append(args, l.via(at)...))
 				t.Log(out)
 				must(t, err)

@@ -24,7 +24,8 @@ type Ignored struct {
 
 // LoadTolerant is Load for a node that starts: the same mistake is usually in every node's file,
 // and must not stop the cluster. It leaves out the keys that are unknown or invalid, and lists them
-// in Config.Ignored. It fails only if the file does not say where the node listens for its cluster.
+// in Config.Ignored. It fails only if the file is not TOML, or does not say where the node listens
+// for its cluster.
 func LoadTolerant(dir string) (Config, error) {
 	raw, err := datadir.ReadFile(filepath.Join(dir, datadir.ConfigFile), datadir.SmallFileBytes)
 	if err != nil {
@@ -51,10 +52,11 @@ func salvage(raw []byte) (c Config, ok bool) {
 	if countItems(text) > itemsMax {
 		return c, false
 	}
-	tree, ignored := readableLines(plainQuotes(text))
-	if tree == nil {
+	var tree map[string]any
+	if toml.Unmarshal(text, &tree) != nil && toml.Unmarshal(plainQuotes(text), &tree) != nil {
 		return c, false
 	}
+	var ignored []Ignored
 	known, accepted := keyNames(), map[string]any{}
 	// try adds one key to the table that it stands in.
 	try := func(table map[string]any, prefix, name string, value any) {
@@ -96,7 +98,7 @@ func salvage(raw []byte) (c Config, ok bool) {
 		if isClusterAddress(x.Key) {
 			return c, false
 		}
-		c.ignore(x.Key, x.Why) // of a key that is there twice, neither value counts
+		c.ignore(x.Key, x.Why)
 	}
 	return c, true
 }

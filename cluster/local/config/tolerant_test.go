@@ -43,26 +43,13 @@ func TestANodeStartsWithoutMistakenKeys(t *testing.T) {
 		{"san = ['eth1', 'eth1', 'eth2']", "san", "san=[eth1 eth2]"},
 		{"[nvme]\nlisten = ['10.0.1.300', '10.0.2.1']", "nvme.listen", "nvme.listen=[10.0.2.1:4420]"},
 		{"[nvme]\nlisten = ['10.0.1.1']\n[admin]\nmetrics = ':4420'", "admin.metrics", "nvme.listen=[10.0.1.1:4420]"},
-		{"[admin]\nmetrics = 10.0.0.1:7773\nhttps = ':7772'", "admin.metrics", "admin.https=:7772"},
-
-		// A syntax error costs only its line.
-		{"[admin\nhttps = ':7772'", headerKey, "admin.https=:7772"},
-		{"nvme]\nlisten = ['10.0.1.1']", headerKey, "nvme.listen=[10.0.1.1:4420]"},
-		{"[admin]\npage = 'none'\n[log]\n[admin]\nhttps = ':7772'", headerKey, "admin.page=none admin.https=:7772"},
-		{"san = ['eth1'\n[log]\nformat = 'json'", "san", "log.format=json"},
-		{"[log]\nnot TOML\nformat = 'json'", "log.not", "log.format=json"},
-		{"notify = '''\n[ -e x ] # y\nplain = true'''\n[log", headerKey, "notify=[ -e x ] # y\nplain = true"},
+		{"[admin]\nmetrics = 7773\nhttps = ':7772'", "admin.metrics", "admin.https=:7772"},
 
 		// Nothing becomes less secure.
-		{"[[admin]]\npage = 'none'", headerKey, "admin.page=none"},
+		{"[[admin]]\npage = 'none'", "admin", "admin.page=none no-cert no-peer"},
 		{"admin = 'none'", "admin", "admin.page=none no-cert no-peer"},
-		{"[admin]\npage none", "admin.page", "admin.page=none"},
-		{"[admin]\n[admn\ntcp = ':7771'\ncert = 'a'", headerKey + " admn.cert admn.tcp", "no-cert"},
-		{"[admin]\ntcp = ':7771'\n[admin]\ntcp = ''", headerKey + " admin.tcp", ""},
 		{"lisen = '10.0.0.1:7770'", "lisen", "listen=10.0.0.1:7770"},
 		{"plain = 'true'", "plain", ""},
-		{"[admin]\ntcp = ':7771'\ntcp = ''", "admin.tcp", ""},
-		{"[admin]\npage = none", "admin.page", "admin.page=none"},
 		{"[admin]\npeer = 'nowhere'", "admin.peer", "no-peer"},
 		{"[admin]\nhttps = ':7772'\ncertificate = 'a'", "admin.certificate",
 			"admin.page=none admin.https=:7772 no-cert no-peer"},
@@ -72,8 +59,11 @@ func TestANodeStartsWithoutMistakenKeys(t *testing.T) {
 
 		// The cluster address is not known.
 		{"listen = 7770", "fatal", ""},
-		{"listen = 10.0.0.1:7770", "fatal", ""},
-		{strings.Repeat("?\n", syntaxErrorsMax+1), "fatal", ""},
+
+		// The file is not TOML.
+		{"[admin\nhttps = ':7772'", "fatal", ""},
+		{"[admin]\npage = none", "fatal", ""},
+		{"[admin]\ntcp = ':7771'\ntcp = ''", "fatal", ""},
 	} {
 		dir := t.TempDir()
 		if err := os.WriteFile(filepath.Join(dir, "config.toml"), []byte(head+x.text+"\n"), 0o600); err != nil {

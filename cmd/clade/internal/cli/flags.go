@@ -7,35 +7,14 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 )
 
 // EnvOr returns an environment variable, or the default if it is empty.
 func EnvOr(key, otherwise string) string { return cmp.Or(os.Getenv(key), otherwise) }
 
-// otherNames is the annotation of a flag that lists its aliases.
-const otherNames = "other-names"
-
-// OtherName makes other an alias of the flag name, which must exist. Help does not list aliases.
-func OtherName(cmd *cobra.Command, other, name string) {
-	flags := cmd.Flags()
-	_ = flags.SetAnnotation(name, otherNames, append(OtherNames(flags.Lookup(name)), other)) // the flag exists
-	earlier := flags.GetNormalizeFunc()
-	flags.SetNormalizeFunc(func(set *pflag.FlagSet, typed string) pflag.NormalizedName {
-		if typed == other {
-			typed = name
-		}
-		return earlier(set, typed)
-	})
-}
-
-// OtherNames returns the aliases of a flag.
-func OtherNames(f *pflag.Flag) []string { return f.Annotations[otherNames] }
-
-// DryRunFlag adds --dry-run, with its alias --plan.
+// DryRunFlag adds --dry-run.
 func DryRunFlag(cmd *cobra.Command, dryRun *bool, usage string) {
 	cmd.Flags().BoolVar(dryRun, "dry-run", false, usage)
-	OtherName(cmd, "plan", "dry-run")
 }
 
 // WaitFlags adds the switches --wait, which is the default, and --no-wait. until completes the
@@ -58,8 +37,7 @@ func (n negated) Set(text string) error {
 	return err
 }
 
-// TimeoutFlag adds --timeout. Its alias --wait is how earlier releases spelled it.
+// TimeoutFlag adds --timeout.
 func TimeoutFlag(cmd *cobra.Command, timeout *time.Duration, byDefault time.Duration, usage string) {
 	cmd.Flags().DurationVar(timeout, "timeout", byDefault, usage)
-	OtherName(cmd, "wait", "timeout")
 }

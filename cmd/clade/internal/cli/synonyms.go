@@ -13,7 +13,6 @@ var synonyms = [][]string{{"delete", "remove", "rm"}, {"list", "ls"}}
 // AddSynonyms lets every command below cmd accept the synonyms of its verb. Where two of them are
 // different commands, as group delete and group remove, neither gets any.
 func AddSynonyms(cmd *cobra.Command) {
-	addCancelFlags(cmd)
 	for _, c := range cmd.Commands() {
 		AddSynonyms(c)
 		for _, verbs := range synonyms {
@@ -25,24 +24,6 @@ func AddSynonyms(cmd *cobra.Command) {
 				if slices.Contains(verbs, c.Name()) && verb != c.Name() && !c.HasAlias(verb) {
 					c.Aliases = append(c.Aliases, verb)
 				}
-			}
-		}
-	}
-}
-
-// cancelFlags maps the flags that stop something to their aliases, so that --cancel works
-// everywhere. --undo would promise too much for a schedule or a transfer.
-var cancelFlags = map[string][]string{"undo": {"cancel", "abort"}, "cancel": {"undo", "abort"},
-	"abort": {"cancel"}, "off": {"cancel"}}
-
-func addCancelFlags(cmd *cobra.Command) {
-	for name, others := range cancelFlags {
-		if f := cmd.Flags().Lookup(name); f == nil || f.Name != name {
-			continue
-		}
-		for _, other := range others {
-			if cmd.Flags().Lookup(other) == nil {
-				OtherName(cmd, other, name)
 			}
 		}
 	}

@@ -116,7 +116,6 @@ func (f *deviceFlags) add(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&f.Force, "force", false, "destroy the data on the device")
 	DestroyFlag(cmd, &f.Destroy)
 	cmd.Flags().StringVar(&f.size, "size", "", "if PATH does not exist, create a file of this size, as in 10GiB")
-	cli.OtherName(cmd, "disk-size", "size")
 	cmd.Flags().StringVar(&f.Node, "node", "", "the node that has the device (default: the node that is asked)")
 }
 

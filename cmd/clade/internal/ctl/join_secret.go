@@ -18,7 +18,6 @@ const secretFlag = "secret-file"
 // JoinSecretFlag adds --secret-file.
 func JoinSecretFlag(cmd *cobra.Command, path *string) {
 	cmd.Flags().StringVar(path, secretFlag, "", "file with the cluster's join secret; - is standard input")
-	cli.OtherName(cmd, "join-secret-file", secretFlag)
 }
 
 // ReadJoinSecret reads the file of --secret-file. Without the flag, the secret is zero.

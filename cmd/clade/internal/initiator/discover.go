@@ -75,7 +75,6 @@ func (o *Options) discoverCommand() *cobra.Command {
 		},
 	}
 	cmd.Flags().DurationVar(&wait, "duration", time.Second, "how long to collect answers")
-	cli.OtherName(cmd, "wait", "duration")
 	return cmd
 }
 

@@ -105,9 +105,9 @@ func TestInitiatorExitCodes(t *testing.T) {
 		code int
 		args string
 	}{
-		{0, "discover -i san --wait 2s"},
+		{0, "discover -i san --duration 2s"},
 		{0, "discover -i san --shelf 7 --slot 1"},
-		{3, "discover -i san --shelf 9 --wait 50ms"},
+		{3, "discover -i san --shelf 9 --duration 50ms"},
 		{0, "identify -i san e7.1"},
 		{0, "identify -i san --shelf 7 --slot 1"},
 		{3, "identify -i san e7.2 --timeout 50ms"},
@@ -121,7 +121,7 @@ func TestInitiatorExitCodes(t *testing.T) {
 		{2, "identify -i san e7.1 --nonsense"},
 		{2, "identify -i san e7.1 --source-mac 12"},
 		{2, "identify -i san e7.1 --timeout 0"},
-		{2, "discover -i san --wait -1s"},
+		{2, "discover -i san --duration -1s"},
 		{1, "identify -i other e7.1"},
 		{0, "config -i san e7.1 --set mine"},
 		{0, "config -i san e7.1 --set mine"},
