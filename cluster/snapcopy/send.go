@@ -51,23 +51,47 @@ func (r *Runner) Describe(ctx context.Context, s Source) (h transfer.Header, err
 			return h, refusal.New("name one from before the volume grew, or send a full stream, without --from",
 				"the changes since %q cannot be sent: it is larger than %q", s.From, s.Name)
 		}
+		if err == nil && base.SalvagedID != "" {
+			return h, refusal.New("take a new snapshot, and send a full stream to a new volume, without --from",
+				"%q cannot be the base of an increment: the volume's salvage may have changed it", s.From)
+		}
 	}
 	return h, err
 }
 
 // Send writes the stream that a header describes. After an error the stream lacks its end, so no receiver takes it for whole.
 func (r *Runner) Send(ctx context.Context, vol raid.VolumeID, h transfer.Header, w io.Writer) error {
-	return r.SendWith(ctx, vol, h, transfer.Properties{}, w)
-}
-
-// SendWith is Send for a stream that also carries the volume's properties.
-func (r *Runner) SendWith(ctx context.Context, vol raid.VolumeID, h transfer.Header, p transfer.Properties,
-	w io.Writer) error {
 	out, err := transfer.NewWriter(w, h)
 	if err != nil {
 		return err
 	}
+	return r.send(ctx, vol, h, out)
+}
+
+// SendWith is Send for an operator's stream. It also carries the volume's properties, and gives a
+// salvaged snapshot another id than its earlier copies have.
+func (r *Runner) SendWith(ctx context.Context, vol raid.VolumeID, h transfer.Header, p transfer.Properties,
+	w io.Writer) error {
+	has, err := r.list(ctx, vol)
+	if err != nil {
+		return err
+	}
+	sent := h
+	salvaged := func(s wire.Snapshot) bool { return s.RawID() == h.ID && s.SalvagedID != "" }
+	if i := slices.IndexFunc(has.Snapshots, salvaged); i >= 0 {
+		if sent.ID, err = parseID(has.Snapshots[i].SalvagedID); err != nil {
+			return err
+		}
+	}
+	out, err := transfer.NewWriter(w, sent)
+	if err != nil {
+		return err
+	}
 	out.Properties = p
+	return r.send(ctx, vol, h, out)
+}
+
+func (r *Runner) send(ctx context.Context, vol raid.VolumeID, h transfer.Header, out *transfer.Writer) error {
 	if err := r.read(ctx, vol, h, func(x *piece) error { return writePiece(out, x) }); err != nil {
 		return err
 	}

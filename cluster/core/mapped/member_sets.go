@@ -110,7 +110,8 @@ func (g *Member) rollbackRefusal(s *blockmap.Snapshot) error {
 }
 
 // reconcile makes the snapshots and the sets agree. Orphaned members become manual snapshots, and
-// sets that lack their member after a recovery become incomplete (G9).
+// sets that lack their member after a recovery become incomplete (G9). So do the sets of backups
+// after a salvage: no run may build on them, or finish them (B31).
 func (g *Member) reconcile(have *blockmap.Result) {
 	m, vol := g.v.Map, g.v.ID
 	g.unverified = slices.DeleteFunc(g.unverified, func(id membership.SetID) bool {
@@ -119,6 +120,12 @@ func (g *Member) reconcile(have *blockmap.Result) {
 	})
 	for _, id := range g.unverified {
 		g.node.Wants.Commands = append(g.node.Wants.Commands, &membership.SetLose{Set: id, Vol: vol})
+	}
+	for _, s := range have.Snapshots {
+		if s.Salvaged() && g.ofBackup(s) {
+			g.node.Wants.Commands = append(g.node.Wants.Commands,
+				&membership.SetLose{Set: membership.SetOf(s.ID), Vol: vol})
+		}
 	}
 	for i := range have.Snapshots {
 		if s := &have.Snapshots[i]; !m.upkeep.busy && g.orphaned(s) && !have.Link.Pins(s.ID) {
@@ -131,6 +138,16 @@ func (g *Member) reconcile(have *blockmap.Result) {
 func (g *Member) ofBackup(s blockmap.Snapshot) bool {
 	set := g.state().SetWith(g.v.ID, s.ID)
 	return set != nil && set.Kind == membership.SetBackup
+}
+
+// salvagedBackup reports whether a snapshot is one that reconcile has yet to take from its backup.
+func (g *Member) salvagedBackup(id [16]byte) bool {
+	if g.v.Conf.Data.Salvages == 0 {
+		return false
+	}
+	have, _ := g.v.Map.Blocks.Snapshots.Have()
+	s := withID(have.Snapshots, id)
+	return s.Salvaged() && g.ofBackup(*s)
 }
 
 // addExpendable adds the members of sets that may give way on full disks to kinds. Each group's

@@ -61,6 +61,10 @@ func (c *snapshotCall) step(reply *wire.TransferReply, start func(k *blockmap.Ke
 
 var errDeleted = fmt.Errorf("a snapshot was deleted while it was being sent: %w", membership.ErrNotFound)
 
+// errSalvagedBase has the code of a deleted base, so that every sender falls back to a full stream.
+var errSalvagedBase = coded.WithCode(coded.NotFound,
+	errors.New("the base snapshot is older than the volume's salvage; send a full stream"))
+
 // changes answers where the snapshots of a stream may differ.
 func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 	number := func(id [16]byte) uint32 {
@@ -72,6 +76,10 @@ func (c *snapshotCall) changes(h *transfer.Header, have []blockmap.Snapshot) {
 	older, newer := number(h.Base), number(h.ID)
 	if newer == 0 || (older == 0 && h.Base != [16]byte{}) {
 		c.end(nil, errDeleted)
+		return
+	}
+	if withID(have, h.Base).Salvaged() {
+		c.end(nil, errSalvagedBase)
 		return
 	}
 	c.m.upkeep.noteSending(c.node.now, h.ID, h.Base)
@@ -262,6 +270,8 @@ func (p *pieceCall) ended() {
 func (p *pieceCall) failure() error {
 	id, u := p.q.Transfer.Stream.ID, &p.m.upkeep
 	switch {
+	case p.reads && p.m.Member.salvagedBackup(id):
+		return errDeleted
 	case p.failed == 0 && !p.again:
 		return nil
 	case !p.reads && p.m.full() && u.cannotGrow && !u.deleting && u.fullNs != 0 && p.node.now-u.fullNs > spaceWaitNs:

@@ -19,6 +19,7 @@ type point struct {
 	known    bool
 	parent   *point // the previous point of the primary that took it
 	madeUp   bool   // by a lying primary
+	salvaged bool   // on some side, so its copies may differ
 }
 
 func (p *point) descendsFrom(ancestor *point) bool {
@@ -95,7 +96,7 @@ func isPoint(has *blockmap.Result, s *blockmap.Snapshot) bool {
 func (c *checker) compare(s *side, disk *machine, x *blockmap.Snapshot) {
 	p := c.points[x.ID]
 	got, ok := disk.read(x.ID)
-	if !ok || (p.known && got != p.contents) {
+	if !ok || (p.known && !p.salvaged && got != p.contents) {
 		failf("point %.2x on %s has %v, its original %v", x.ID[:], s.name, got, p.contents)
 	}
 	if x.Size > s.blocks*raid.BlockBytes {
@@ -123,7 +124,8 @@ func (c *checker) checkSurvivors(s *side, was *blockmap.Result) {
 			failf("snapshot %s on %s has vanished", x.Name, s.name)
 		}
 	}
-	if l := &s.seen.Link; l.Resync && find(&s.seen, l.Current).Flags&^(blockmap.Pinned|blockmap.Marked) != 0 {
+	const harmless = blockmap.Pinned | blockmap.Marked | blockmap.Salvaged
+	if l := &s.seen.Link; l.Resync && find(&s.seen, l.Current).Flags&^harmless != 0 {
 		failf("the resync on %s has not kept the contents permanently", s.name)
 	}
 }
@@ -165,7 +167,8 @@ func (c *checker) checkProgress(s *side, was *blockmap.Result) {
 	if s.seen.Link.Resync {
 		return
 	}
-	if s.tip = to; was.Link.Resync || from == nil {
+	rejoined := s.rewinds+s.peer.rewinds > 0 // the stories check what that keeps
+	if s.tip = to; was.Link.Resync || from == nil || rejoined {
 		return
 	}
 	if find(was, s.seen.Link.Current) != nil || (!to.madeUp && !to.descendsFrom(from)) {

@@ -108,6 +108,13 @@
 //     resync uses no common point, and rewrites what it cannot read. Damage in a point that is no
 //     longer current is ignored, and the check is repeated (R24).
 //
+// A rewind or a salvage of either side needs no further command:
+//
+//   - The volume may have forgotten points, so R11 is suspended until the sides agree on one. The
+//     replica keeps a current point that the primary does not know as a manual snapshot (R27).
+//   - A point that is older than a salvage is never a base. The primary takes a new point, which
+//     is sent as a full stream. Until then a salvaged replica refuses a planned promotion (R28).
+//
 // # Groups
 //
 // Each member of a group keeps its own link, for which all of the above holds. Their points are
@@ -137,5 +144,6 @@
 //
 // The package is pure. Start with procedures.go, which has what a leader does. source.go and
 // sink.go decide how points move, roles.go has the operators' commands, and damage.go deals with
-// lost blocks. group.go, group_roles.go and member.go replicate several volumes as one.
+// lost blocks, rewind.go with lost writes. group.go, group_roles.go and member.go replicate
+// several volumes as one.
 package replication

@@ -56,7 +56,7 @@ func (c *Call) vote(peer *View) Vote {
 	switch {
 	case !c.mayTakePoint(), c.pointDelayed():
 		return blocked
-	case base == nil || peer.Current != l.Base:
+	case base == nil || !c.sharesBase(peer):
 		return missing
 	case l.Group.Complete != l.Base:
 		return unrecorded

@@ -109,7 +109,8 @@ func ReportOf(has *blockmap.Result) *Report {
 	case incoming(has) != none:
 		r.Receiving, r.Full, r.DoneBytes, r.SizeBytes = true, l.Full, has.Copying.Done, l.SizeBytes
 	case offered != nil && !l.Resync && r.State != PointUnreadable:
-		r.Sending, r.Full, r.SizeBytes = true, find(has, l.Base) == nil || l.Base == l.Unreadable, offered.Size
+		base := find(has, l.Base)
+		r.Sending, r.Full, r.SizeBytes = true, base == nil || base.Salvaged() || l.Base == l.Unreadable, offered.Size
 	}
 	return r
 }

@@ -152,11 +152,12 @@ type Reply struct {
 type Local struct {
 	NowMs       int64 // the wall clock
 	SizeBytes   uint64
-	Short       bool // the volume's pool is nearly full and cannot grow
-	Tight       bool // the same at the threshold of 90 %
-	OthersTight bool // another volume is tight
-	Fenced      bool // hosts have been fenced as for a rollback; see ErrUnfenced
-	Open        bool // a host has the volume open
+	Rewinds     uint32 // see raid.Volume
+	Short       bool   // the volume's pool is nearly full and cannot grow
+	Tight       bool   // the same at the threshold of 90 %
+	OthersTight bool   // another volume is tight
+	Fenced      bool   // hosts have been fenced as for a rollback; see ErrUnfenced
+	Open        bool   // a host has the volume open
 
 	// Name returns an unused snapshot name with a prefix and a time.
 	Name func(have []blockmap.Snapshot, prefix string, nowMs int64) string
@@ -214,6 +215,8 @@ func (c *Call) Plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	switch {
 	case c.Rehearse != "":
 		return nil, c.rehearse()
+	case c.noteRewind():
+		c.reply.Obsolete = true
 	case c.taken != none:
 		c.namePoint()
 	case conditional && !c.current():

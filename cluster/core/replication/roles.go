@@ -26,6 +26,8 @@ var (
 		"side is the primary (promote that side again if it is demoted), or use --force to accept the damage")
 	errFinalUnreadable = errors.New("the other side has lost blocks, and cannot send its final recovery point; " +
 		"promote it again and rewrite that data, or use --force to give up its latest writes")
+	errSalvaged = errors.New("the replica was salvaged, and may differ from the other side; promote that side " +
+		"again, and run clade replication sync there before you demote it")
 	errEnded   = errors.New("replication has been stopped, so the other side cannot be asked; use --force")
 	errNoPoint = errors.New("no recovery point has arrived yet, so there is nothing to promote")
 )
@@ -47,7 +49,7 @@ func (c *Call) start() error {
 		return errors.New("the volume was not created as the replica of this link")
 	}
 	*l = blockmap.Link{ID: c.Link, Gen: l.Gen + 1, Role: c.Role, Keep: c.Keep.schedule(), SyncedMs: c.NowMs,
-		PromotedMs: l.PromotedMs}
+		PromotedMs: l.PromotedMs, Rewinds: c.Rewinds}
 	l.Group = blockmap.LinkGroup{ID: c.Group, Members: c.Members, Added: c.Added, Joining: c.Added}
 	return nil
 }
@@ -62,6 +64,7 @@ func (c *Call) stop() error {
 		Group: l.Group}
 	if l.Role == Replica {
 		stopped.Role, stopped.Damaged, stopped.Current, stopped.SyncedMs = Replica, l.Damaged, l.Current, l.SyncedMs
+		stopped.Rewinds = l.Rewinds
 		c.edit.Restore = incoming(c.has) != none
 	}
 	*l = stopped
@@ -220,6 +223,8 @@ func MayPromote(mine, peer *View) error {
 		return errResyncing
 	case mine.Damaged && !mine.Demoted():
 		return errDamaged
+	case mine.Salvaged && !mine.Demoted() && mine.names(peer.Current):
+		return errSalvaged
 	case mine.names(peer.Current), mine.Demoted() && (peer.Current == none || peer.Resync):
 		return nil
 	case !follows(mine, peer):

@@ -232,6 +232,7 @@ type side struct {
 	tight, overCapacity, yield bool
 	backup                     *backup
 	restores                   int
+	rewinds                    uint32
 }
 
 // stored is what a machine backup restores besides the disk: the size, and what the checks know.

@@ -139,7 +139,7 @@ func (w *world) staff(s *side) {
 
 // fault lets something happen to a side.
 func (w *world) fault(s *side, disastrous bool) {
-	switch w.rnd.IntN(18) {
+	switch w.rnd.IntN(19) {
 	case 0, 1, 2:
 		w.crash(s)
 	case 3:
@@ -181,6 +181,18 @@ func (w *world) fault(s *side, disastrous bool) {
 		if disastrous {
 			w.diverge()
 			w.spawn(s, func(a *actor) { _, _ = a.command(Request{Op: OpVerdict, Link: link, Damaged: true}) })
+		}
+	case 18:
+		if disastrous {
+			if w.chance(50) {
+				s.takeBackup()
+			}
+			if w.chance(60) {
+				w.salvage(s)
+			} else {
+				w.rewind(s)
+			}
+			w.staff(s)
 		}
 	case 15:
 		if disastrous {

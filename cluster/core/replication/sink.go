@@ -17,7 +17,7 @@ func follows(mine, peer *View) bool {
 	if !peer.source() {
 		return false
 	}
-	descends := mine.Current == none || peer.names(mine.Current)
+	descends := mine.Current == none || peer.names(mine.Current) || rejoins(mine, peer)
 	return descends
 }
 
@@ -43,7 +43,8 @@ func (c *Call) follow(peer *View) {
 	if !l.Resync {
 		l.Base, l.Offered, l.Next = none, none, none // after a demotion: the other side has moved on
 	}
-	hasBase := l.Current != none && l.Current == peer.Base.ID
+	l.WentBack = l.WentBack && l.Current != none && !peer.names(l.Current)
+	hasBase := l.Current != none && l.Current == peer.Base.ID && !find(c.has, l.Current).Salvaged()
 	// The primary's lag can only improve on what is known here, unless the clock was set back.
 	syncedMs := c.NowMs - peer.LagMs
 	counts := hasBase && (!grouped(l) || l.Current == l.Group.Complete)
@@ -67,7 +68,9 @@ func (c *Call) follow(peer *View) {
 		c.discard()
 	case l.Current != none && (l.Current == peer.Offered.ID || l.Current == peer.Next.ID): // not acknowledged yet
 	case peer.Offered.exists():
-		c.begin(&peer.Offered, !incremental)
+		if c.begin(&peer.Offered, !incremental); c.pull {
+			c.keepUnknownPoint(peer)
+		}
 	}
 }
 

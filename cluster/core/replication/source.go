@@ -20,7 +20,9 @@ func (c *Call) offer(peer *View) {
 		c.acknowledge(peer.Base.ID)
 	}
 	c.noteRecorded(peer)
-	if peer.Current != none && !peer.Resync && !l.Names(peer.Current) {
+	known := func(point ID) bool { return point == none || l.Names(point) }
+	l.WentBack = l.WentBack && (!known(peer.Current) || !known(peer.Incoming))
+	if mine := c.view(); !known(peer.Current) && !peer.Resync && !rejoins(peer, &mine) {
 		// The view may only have been overtaken by a later one. The replica knows for sure.
 		if peer.State == NeedsResync {
 			c.setState(NeedsResync)
@@ -53,7 +55,7 @@ func (c *Call) offer(peer *View) {
 		case grouped(l):
 			c.voted = c.vote(peer)
 		default:
-			c.refresh(peer.Current != none && peer.Current == l.Base)
+			c.refresh(c.sharesBase(peer))
 		}
 	}
 }
@@ -77,10 +79,15 @@ func (c *Call) acknowledge(point ID) {
 }
 
 // useless reports whether a point will never arrive: it was deleted for space, it cannot be read,
-// or the replica refuses it as too small while a new one would be large enough.
+// it was salvaged, or the replica refuses it. A replica refuses a point that is too small, and one
+// that it has passed, which only a primary that went back can offer.
 func (c *Call) useless(point ID, peer *View) bool {
 	s := find(c.has, point)
-	return s == nil || c.replacesUnreadable() || (s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes)
+	if s == nil || s.Salvaged() || c.replacesUnreadable() {
+		return true
+	}
+	passed := c.has.Link.WentBack && peer.State == NeedsResync
+	return passed || (s.Size < peer.SizeBytes && peer.SizeBytes <= c.SizeBytes)
 }
 
 // refresh takes a point if one is due. If nothing has changed since the base, it only notes that

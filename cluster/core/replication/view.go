@@ -59,6 +59,8 @@ type View struct {
 	Promoting  bool   `json:"promoting,omitempty"`  // a promotion has been announced (R15)
 	Damaged    bool   `json:"damaged,omitempty"`    // the replica needs a resync (R24)
 	Unreadable bool   `json:"unreadable,omitempty"` // the offered point cannot be sent (R23)
+	WentBack   bool   `json:"went_back,omitempty"`  // it may have forgotten points (R27)
+	Salvaged   bool   `json:"salvaged,omitempty"`   // a salvage may have changed Current (R28)
 	SizeBytes  uint64 `json:"size_bytes"`
 	LagMs      int64  `json:"lag_ms"`
 	Points     int    `json:"points,omitempty"` // received points that the volume holds
@@ -170,6 +172,12 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	}
 	if l.Unreadable == l.Base && l.Offered != none { // so that the replica asks for a full stream
 		v.Base = Point{ID: l.Base}
+	}
+	v.WentBack, v.Salvaged = l.WentBack, find(has, l.Current).Salvaged()
+	for _, p := range []*Point{&v.Base, &v.Offered, &v.Next} { // salvaged ones look deleted too (R28)
+		if final := p == &v.Offered && p.ID == l.Current; find(has, p.ID).Salvaged() && !final {
+			*p = Point{ID: p.ID}
+		}
 	}
 	if l.Role != Standalone {
 		v.LagMs = nowMs - l.SyncedMs

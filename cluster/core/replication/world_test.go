@@ -225,7 +225,7 @@ func (a *actor) execute(s *side, q Request) (Reply, error) {
 	c, owner := &Call{Request: q}, s.machine
 	plan := func(has *blockmap.Result) (*blockmap.Edit, error) {
 		c.Local = Local{NowMs: a.w.nowMs + s.skewMs, SizeBytes: s.blocks * raid.BlockBytes, OthersTight: s.tight,
-			Fenced: c.Fenced, Name: uniqueName}
+			Fenced: c.Fenced, Rewinds: s.rewinds, Name: uniqueName}
 		e, err := c.Plan(has)
 		if e != nil {
 			a.w.log("%s: %s plans %s", s.name, q.Op, describe(e))

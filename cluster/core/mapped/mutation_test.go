@@ -1,0 +1,17 @@
+//go:build mutation
+
+package mapped
+
+import (
+	"testing"
+
+	"clade/integration/rules"
+)
+
+// TestMutations has the rules that this package's own tests notice. Package core has the others.
+func TestMutations(t *testing.T) {
+	rules.Noticed(t, map[string]string{
+		"SALVAGED_BASE": "TestASalvagedSnapshotIsNoBase",
+		"B31":           "TestASalvageEndsTheSetOfABackup",
+	})
+}
