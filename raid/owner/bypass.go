@@ -66,7 +66,7 @@ func (r *run) limit() uint32 { return r.first.Block + r.count }
 // runs are the runs that have not ended.
 type runs struct {
 	cache     *cache
-	allowed   bool // the volume is neither strict nor forced
+	allowed   bool // the volume is not forced
 	blocksMin int  // of a range that bypasses the cache
 	byRegion  map[raid.RegionKey][]*run
 	byAge     []*run // it may include ended ones
@@ -289,10 +289,11 @@ func (t *runs) uncovered(reads []*request) []raid.Span {
 // go through the cache.
 func (o *Owner) fromRuns(r *request) (answered, waiting bool) {
 	covered, arrived := o.reads.runs.cover(r.spans)
-	if arrived {
+	answered = arrived && o.confirmed(r)
+	if answered {
 		o.queue.finish(r, raid.DoneRead, o.reads.runs.gather(&o.fx, r.spans))
 	}
-	return arrived, covered && !arrived
+	return answered, covered && !answered
 }
 
 // bypass puts all blocks of a range into runs, or none, and reports which. The runs of scattered

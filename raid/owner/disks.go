@@ -35,6 +35,7 @@ type disk struct {
 
 	distance Distance
 	latency  readLatency
+	witness  witness
 
 	outdated rowSet // see discardStale
 }
@@ -146,6 +147,7 @@ func (x *disk) stop(nowNs int64) {
 		x.link.owesNs = nowNs
 	}
 	x.link.started, x.link.stream = false, 0
+	x.witness.asked, x.witness.timed = question{}, question{} // the answers are lost with the stream
 	for i := range x.chain.sent {
 		x.chain.sent[i].live = false
 	}

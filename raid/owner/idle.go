@@ -25,8 +25,8 @@ func (o *Owner) IdleUntilNs() int64 {
 // can lead to the next.
 func (o *Owner) WaitsUntilNs() int64 {
 	q, l := &o.queue, &o.reads
-	pending := len(q.barriers) + len(q.verifying.next) + len(l.want) + len(l.stuck) + len(l.failed) + len(l.ahead.due)
-	if o.free.Any() || q.dirty || pending > 0 {
+	pending := len(q.barriers) + len(l.want) + len(l.stuck) + len(l.failed) + len(l.ahead.due)
+	if o.free.Any() || q.dirty || q.unverified || pending > 0 {
 		return 0
 	}
 	untilNs := o.upkeepDueNs()
@@ -63,8 +63,7 @@ func (e *Effects) Any() bool {
 }
 
 func (q *queue) idle() bool {
-	verifying := len(q.verifying.reads) + len(q.verifying.next)
-	return !q.dirty && len(q.writes)+len(q.batches)+len(q.reads)+len(q.barriers)+verifying == 0
+	return !q.dirty && len(q.writes)+len(q.batches)+len(q.reads)+len(q.barriers) == 0
 }
 
 func (l *reader) idle() bool {

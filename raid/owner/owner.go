@@ -104,7 +104,7 @@ func New(cfg Config, v *raid.Volume, nowNs int64) *Owner {
 		hosts: hostActivity{disks: v.Disks()}, claim: &o.claims.hosts}
 	o.reads = reader{progress: &o.progress, shards: &o.shards, cache: o.cache, code: o.code, locks: &o.locks,
 		queue: &o.queue, mirrored: v.Layout.K == 1 && !v.Holes,
-		runs:   runs{cache: o.cache, allowed: !o.cfg.Strict && !v.Holes, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
+		runs:   runs{cache: o.cache, allowed: !v.Holes, blocksMin: o.cfg.LongBytes / raid.BlockBytes},
 		repair: o.repair, ahead: sequences{after: uint64(o.cfg.AheadAfter)}}
 	o.forming = forming{progress: &o.progress, shards: &o.shards, queue: &o.queue, locks: &o.locks,
 		encoder: encoder{&o.shards, o.code, o.cfg.Blocks, make([][]byte, v.Layout.K+v.Layout.Width())},
@@ -147,7 +147,7 @@ func (o *Owner) SetVolume(nowNs int64, v *raid.Volume) {
 	}
 	o.v = v
 	o.reads.mirrored = v.Layout.K == 1 && !v.Holes
-	o.reads.runs.allowed = !o.cfg.Strict && !v.Holes
+	o.reads.runs.allowed = !v.Holes
 	if v.Ver != old.Ver || v.Active != old.Active {
 		o.proposal.pending = false
 		o.reads.away.volumeChanged(v)
@@ -309,6 +309,7 @@ func (o *Owner) activeReply(x *disk, r *raid.DiskReply) {
 			o.send(x, confirmation)
 		}
 	case raid.RepRead:
+		o.verified(x, r)
 		o.readReply(x, r)
 	case raid.RepRegions:
 		o.regionsReply(x, r)
@@ -335,7 +336,7 @@ func (o *Owner) NextTickNs() int64 {
 		return o.now
 	}
 	t := o.now + 50*ms
-	if o.queue.verifying.due(o.now) { // Confirm was called after the last Turn
+	if o.queue.unverified {
 		t = o.now + ms
 	}
 	if at := o.FormNs(); at != 0 {

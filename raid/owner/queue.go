@@ -20,6 +20,7 @@ type request struct {
 	spans    []raid.Span
 	rows     []*row // the rows of the spans; refs keeps them in the cache; none if it bypasses that
 	read     readHints
+	confirm  confirmation
 	req      raid.ReqHeader
 	atNs     int64
 	mute     bool     // execute, but do not answer
@@ -66,7 +67,6 @@ type queue struct {
 	writes    []*request // no seq yet
 	batches   []*batch   // above the commit point, in order of their seqs
 	reads     []*request
-	verifying verifier
 	open      []uint64 // admission numbers of writes that are not finished, ascending
 	barriers  []barrier
 	bytes     int
@@ -74,6 +74,8 @@ type queue struct {
 	dirty     bool       // something has changed that may let writes proceed
 	free      []*request // finished requests, for reuse
 	era       uint32     // I/Os of earlier eras are dropped, as they may rely on a dropped write
+
+	unverified bool // Confirm was called after the last Turn
 }
 
 // freeMax bounds the finished requests that are kept for reuse: a burst of a few initiators.
@@ -229,6 +231,7 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 			r.read.once = r.read.once || o.cache.isStream(s.length)
 			r.read.continues = len(earlier) > 0 && earlier[len(earlier)-1].order == s.previous
 		}
+		r.confirm = confirmation{o.cfg.Strict, o.lastID}
 		o.queue.reads = append(o.queue.reads, r)
 	}
 }
@@ -372,19 +375,18 @@ func (o *Owner) DropQueued(nowNs int64) {
 func (q *queue) drop() {
 	q.dropWrites()
 	q.dropReads(func(*request) bool { return true })
+	q.unverified = false
 }
 
 // dropReads drops the reads that match.
 func (q *queue) dropReads(matches func(*request) bool) {
-	drop := func(r *request) bool {
+	q.reads = slices.DeleteFunc(q.reads, func(r *request) bool {
 		if !matches(r) {
 			return false
 		}
 		q.finish(r, raid.DoneDropped, nil)
 		return true
-	}
-	q.reads = slices.DeleteFunc(q.reads, drop)
-	q.verifying.drop(drop)
+	})
 }
 
 func (q *queue) dropWrites() {

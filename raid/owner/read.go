@@ -152,6 +152,7 @@ func (o *Owner) sendReads() {
 // sendRead sends a Read. All its blocks have one role in one region.
 func (o *Owner) sendRead(out *readOut, count uint32, asOf raid.Seq) {
 	out.id, out.sentNs = o.newID(), o.now
+	out.x.witness.ask(o.now, out.id)
 	o.reads.inFlight.add(out)
 	*out.req = raid.ReqRead{Envelope: raid.Envelope{ID: out.id}, S: asOf, Touch: out.x.chain.touch, Extent: out.ext,
 		Gen: o.geo.Placement(raid.RowKey{Extent: out.ext, Block: out.first}, out.role).Gen, First: out.first,
@@ -280,12 +281,11 @@ func (o *Owner) startReads() {
 				ready = ready && x.visible(s.Role) != nil // it may have been rebuilt from cached blocks
 			}
 		}
-		if ready && o.cfg.Strict {
-			o.queue.verifying.add(r)
-		} else if ready {
-			o.queue.finish(r, raid.DoneRead, o.fx.gather(r))
+		if !ready || !o.confirmed(r) {
+			return false
 		}
-		return ready
+		o.queue.finish(r, raid.DoneRead, o.fx.gather(r))
+		return true
 	})
 }
 

@@ -145,7 +145,7 @@ func TestADegradedReadThatWritesOvertakeEndsAtTheThirdAttempt(t *testing.T) {
 
 func TestWhichVolumesLetTransfersBypassTheCache(t *testing.T) {
 	for name, c := range map[string]struct{ strict, holes, cached bool }{
-		"ordinary": {}, "strict": {true, false, true}, "forced": {false, true, true},
+		"ordinary": {}, "strict": {true, false, false}, "forced": {false, true, true},
 	} {
 		t.Run(name, func(t *testing.T) {
 			tr := newTrace21(t)

@@ -1,134 +1,167 @@
 package owner
 
-import (
-	"slices"
+import "clade/raid"
 
-	"clade/raid"
+// A strict volume does not rely on the lease alone (A.2 Strict lease, B: C18). If the clock has
+// stood still, the lease may seem valid, but every later owner has fenced k disks of each extent.
+// A fenced disk answers neither Read nor Verify. So the answer to any such request confirms the
+// epoch for the reads that had arrived before the request was sent.
+
+const (
+	// confirmPatienceNs is how long a disk may owe an answer before others are asked as well.
+	confirmPatienceNs = 20 * ms
+	// confirmDistrustNs is how long that continues, so that a slow disk delays only a few reads.
+	confirmDistrustNs = second
+	// verifyAgainNs is when a disk is asked again, since it may have refused a Read. A late answer
+	// still counts: disks that are slower than this would otherwise never confirm anything.
+	verifyAgainNs = 100 * ms
 )
 
-// verifier holds the reads that wait until the disks have confirmed the epoch, for volumes whose
-// reads must not rely on the lease alone (A.2 Strict lease, B: C18). If the clock has stood still
-// the lease may seem valid, but every later owner has fenced one of the disks that answered. The
-// disks are asked in rounds: each is for all reads that have come since the one before.
-type verifier struct {
-	round   uint64 // id of the latest round; 0: none yet
-	startNs int64
-	heard   map[raid.DiskID]uint64 // the latest round that a disk has answered
-	reads   []verifyRead           // wait for answers to their round or a later one
-	next    []*request             // wait for the next round
+// confirmation is what a read needs of the disks besides its data.
+type confirmation struct {
+	needed bool
+	after  uint64 // requests with higher ids were sent after the read arrived
 }
 
-type verifyRead struct {
-	r     *request
-	round uint64 // a round that began after the read arrived
+// witness is a disk's part in confirming the epoch.
+type witness struct {
+	asked       question // the latest
+	timed       question // one at a time is timed, until it is answered
+	heard       uint64   // the highest id that the disk has answered
+	slowUntilNs int64
 }
 
-// verifyAgainNs is when a round is repeated, as its answers may have been lost with a stream. Late
-// answers count as well: disks that are slower than this would otherwise never confirm anything.
-const verifyAgainNs = 100 * ms
-
-// add takes a read whose data is there.
-func (v *verifier) add(r *request) { v.next = append(v.next, r) }
-
-// due reports whether a round has to begin.
-func (v *verifier) due(nowNs int64) bool {
-	return (len(v.reads) > 0 && nowNs-v.startNs >= verifyAgainNs) || (len(v.reads) == 0 && len(v.next) > 0)
+// question is a Read or Verify.
+type question struct {
+	id   uint64
+	atNs int64
 }
 
-// begin starts a round, in which all disks are asked with this id.
-func (v *verifier) begin(nowNs int64, id uint64) {
-	v.round, v.startNs = id, nowNs
-	for _, r := range v.next {
-		v.reads = append(v.reads, verifyRead{r, id})
+func (w *witness) ask(nowNs int64, id uint64) {
+	w.asked = question{id, nowNs}
+	w.hear(0)
+}
+
+func (w *witness) hear(id uint64) {
+	if w.heard = max(w.heard, id); w.timed.id <= w.heard {
+		w.timed = w.asked
 	}
-	clear(v.next)
-	v.next = v.next[:0]
 }
 
-// answered notes a disk's answer, and reports whether it may confirm anything.
-func (v *verifier) answered(d raid.DiskID, id uint64) bool {
-	if id > v.round || id <= v.heard[d] {
-		return false
+// slow reports whether reads must not count on the disk's next answer.
+func (w *witness) slow(nowNs int64) bool {
+	if w.timed.id > w.heard && nowNs-w.timed.atNs >= confirmPatienceNs {
+		w.slowUntilNs = nowNs + confirmDistrustNs
 	}
-	if v.heard == nil {
-		v.heard = map[raid.DiskID]uint64{}
+	return nowNs < w.slowUntilNs
+}
+
+// verified takes a disk's answer to a Read or Verify. A damaged disk confirms nothing (B: C18): it
+// may have forgotten a later owner's fence, and an empty replacement disk never had that fence.
+func (o *Owner) verified(x *disk, r *raid.DiskReply) {
+	if x.damaged {
+		return
 	}
-	v.heard[d] = id
-	return true
-}
-
-// end removes the reads that are confirmed in all their extents, and calls done for each. For a
-// read without data any extent will do, since a later owner needs k disks of each.
-func (v *verifier) end(shards *shardMap, done func(*request)) {
-	v.reads = slices.DeleteFunc(v.reads, func(w verifyRead) bool {
-		if len(w.r.spans) == 0 && !v.confirmed(shards.extent(0), shards.geo.Layout.K, w.round) {
-			return false
-		}
-		for _, s := range w.r.spans {
-			if !v.confirmed(shards.extent(s.Key.Extent), shards.geo.Layout.K, w.round) {
-				return false
-			}
-		}
-		done(w.r)
-		return true
-	})
-}
-
-// drop removes the reads that match.
-func (v *verifier) drop(matches func(*request) bool) {
-	v.next = slices.DeleteFunc(v.next, matches)
-	v.reads = slices.DeleteFunc(v.reads, func(w verifyRead) bool { return matches(w.r) })
-}
-
-// confirmed reports whether enough disks of an extent have answered this or a later round. Fewer
-// than k others must be left, so that no later owner can have fenced only those.
-func (v *verifier) confirmed(disks []*disk, k int, round uint64) bool {
-	inW, heard := 0, 0
-	for _, x := range disks {
-		if x.inW {
-			inW++
-			if v.heard[x.id] >= round {
-				heard++
-			}
-		}
+	if r.ID <= x.witness.asked.id {
+		x.witness.hear(r.ID)
 	}
-	return heard >= inW-k+1
 }
 
-// Confirm completes with DoneRead when the disks have confirmed the epoch in a round that begins
-// after this call. No later owner was active before: what the caller knew of the volume when it
-// asked was right.
+// Confirm completes with DoneRead when the disks have confirmed the epoch after this call. No later
+// owner was active before: what the caller knew of the volume when it asked was right.
 func (o *Owner) Confirm(nowNs int64, token uint64) {
 	o.tick(nowNs)
 	io := raid.IO{Token: token}
 	io.Era = o.queue.era // it relies on no write that has been dropped
 	if r := o.queue.admit(o.now, &io, o.AdmittingReads()); r != nil {
-		o.queue.verifying.add(r)
+		r.confirm = confirmation{true, o.lastID}
+		o.queue.reads, o.queue.unverified = append(o.queue.reads, r), true
 	}
 }
 
-// verifyStep asks the disks if reads wait for that.
-func (o *Owner) verifyStep() {
-	v := &o.queue.verifying
-	if !v.due(o.now) {
-		return
+// extents yields the extents whose disks must confirm a read. For a read without data any extent
+// will do, since a later owner needs k disks of each.
+func (r *request) extents(yield func(uint32) bool) {
+	if len(r.spans) == 0 {
+		yield(0)
 	}
-	id := o.newID()
-	v.begin(o.now, id)
-	for _, x := range o.disks {
-		if x.inW && x.link.started {
-			o.ask(x, id, &raid.ReqVerify{})
+	for i, s := range r.spans {
+		if (i == 0 || s.Key.Extent != r.spans[i-1].Key.Extent) && !yield(s.Key.Extent) {
+			return
 		}
 	}
 }
 
-// verified takes a disk's confirmation. A damaged disk confirms nothing (B: C18): it may have
-// forgotten a later owner's fence, and an empty replacement disk never had that fence.
-func (o *Owner) verified(x *disk, r *raid.DiskReply) {
-	if x.damaged {
-		return
+// excludeTakeover reports whether fewer than k of an extent's in-sync disks do not count. A later
+// owner cannot have fenced only those.
+func (o *Owner) excludeTakeover(extent uint32, counts func(*disk) bool) bool {
+	others := 0
+	for _, x := range o.shards.extent(extent) {
+		if x.inW && !counts(x) {
+			others++
+		}
 	}
-	if v := &o.queue.verifying; v.answered(x.id, r.ID) {
-		v.end(&o.shards, func(r *request) { o.queue.finish(r, raid.DoneRead, o.fx.gather(r)) })
+	return others < o.v.Layout.K
+}
+
+// confirmed reports whether a read may be answered once its data is there.
+func (o *Owner) confirmed(r *request) bool {
+	if !r.confirm.needed {
+		return true
+	}
+	for extent := range r.extents {
+		if !o.excludeTakeover(extent, func(x *disk) bool { return x.witness.heard > r.confirm.after }) {
+			return false
+		}
+	}
+	return true
+}
+
+// verifyStep asks the disks that the waiting reads need, beside those that were sent a Read. The
+// newest read comes first, because its questions serve all earlier ones.
+func (o *Owner) verifyStep() {
+	o.queue.unverified = false
+	var last uint32
+	covered := false // the extent last
+	for i := len(o.queue.reads) - 1; i >= 0; i-- {
+		r := o.queue.reads[i]
+		if !r.confirm.needed {
+			continue
+		}
+		for extent := range r.extents {
+			if !covered || extent != last {
+				o.verifyExtent(extent, r.confirm.after)
+			}
+			last, covered = extent, true
+		}
+	}
+}
+
+// verifyExtent asks disks, the nearest first, until enough will soon have answered a request whose
+// id is above after.
+func (o *Owner) verifyExtent(extent uint32, after uint64) {
+	asked := func(x *disk) bool {
+		w := &x.witness
+		return w.heard > after || (w.asked.id > after && o.now-w.asked.atNs < verifyAgainNs)
+	}
+	expected := func(x *disk) bool { return x.witness.heard > after || (asked(x) && !x.witness.slow(o.now)) }
+	better := func(x, than *disk) bool {
+		if slow := x.witness.slow(o.now); slow != than.witness.slow(o.now) {
+			return !slow
+		}
+		return x.distance < than.distance
+	}
+	for !o.excludeTakeover(extent, expected) {
+		var next *disk
+		for _, x := range o.shards.extent(extent) {
+			if x.inW && x.link.started && !asked(x) && (next == nil || better(x, next)) {
+				next = x
+			}
+		}
+		if next == nil {
+			return
+		}
+		next.witness.ask(o.now, o.newID())
+		o.ask(next, next.witness.asked.id, &raid.ReqVerify{})
 	}
 }

@@ -6,6 +6,72 @@ import (
 	. "clade/raid"
 )
 
+func init() {
+	stories = append(stories,
+		story{"OLD_CONFIRMATION", aPausedOwnerAnswersNoRead},
+		story{"RUN_UNCONFIRMED", oneDiskDoesNotConfirmALongRead})
+}
+
+func strictTrace(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace(t, Layout{K: 2, M: 1, UnitBytes: longBlocks * BlockBytes})
+	tr.strict = true
+	w := tr.serve()
+	w.write(0, 1)
+	w = w.restart()
+	w.o.SetCacheBytes(4 << 20)
+	return tr, w
+}
+
+// aPausedOwnerAnswersNoRead tests C18: what the disks have confirmed before a pause says nothing
+// about a read that arrives after it.
+func aPausedOwnerAnswersNoRead(t testing.TB) {
+	tr, o := strictTrace(t)
+	o.mustRead(0, 1)
+	o.paused = true
+	tr.serve().write(0, 2)
+	o.paused, o.cutOff = false, true
+	o.held = func(DiskRequest) bool { return true }
+	if o.ends(o.beginRead(0, 1)) == DoneRead {
+		t.Fatal("the previous owner serves its cache")
+	}
+}
+
+// oneDiskDoesNotConfirmALongRead: a later owner may have fenced B and C, and left A behind.
+func oneDiskDoesNotConfirmALongRead(t testing.TB) {
+	tr, o := strictTrace(t)
+	o.paused = true
+	n := tr.takeover()
+	n.cut(diskA)
+	tr.until("the takeover ends", func() bool { return tr.v.Active })
+	n.write(0, 2)
+	o.paused, o.cutOff = false, true
+	o.held = to[DiskRequest](diskB, diskC)
+	if o.ends(o.beginTransfer(0, longBlocks)) == DoneRead {
+		t.Fatal("the previous owner serves the old data of A")
+	}
+}
+
+func TestAStrictReadAsksOnlyTheDisksThatItNeeds(t *testing.T) {
+	_, w := strictTrace(t)
+	read := func() { w.mustRead(0, 1) }
+	expect(t, "questions beside a Read of A", sent[*ReqVerify](w, read), "B")
+	expect(t, "questions for a cached block", sent[*ReqVerify](w, read), "A B")
+	expect(t, "questions beside Reads of A and B", sent[*ReqVerify](w, func() { w.ends(w.beginRead(1, longBlocks)) }), "")
+}
+
+func TestASlowDiskDelaysOnlyTheFirstStrictRead(t *testing.T) {
+	tr, w := strictTrace(t)
+	w.held = to[*ReqVerify](diskB)
+	first := w.beginRead(0, 1)
+	expect(t, "the first read, at first", w.ends(first), 0)
+	tr.pass(40 * ms)
+	expect(t, "the first read", w.done[first].Kind, DoneRead)
+	w.deliver(intercept[*ReqVerify](w, diskB))
+	expect(t, "the next read", w.ends(w.beginRead(1, 1)), DoneRead)
+	tr.pass(2 * second)
+	expect(t, "later questions", sent[*ReqVerify](w, func() { w.beginRead(2, 1) }), "B")
+}
+
 func TestWhenTheDisksHaveConfirmedTheEpoch(t *testing.T) {
 	tr, w := writtenTrace(t)
 	confirm := func() uint64 {
@@ -16,19 +82,17 @@ func TestWhenTheDisksHaveConfirmedTheEpoch(t *testing.T) {
 	w.held = to[*ReqVerify](diskB, diskC)
 	first := confirm()
 	expect(t, "one disk of three has answered", w.ends(first), 0)
-	later := confirm()
-	expect(t, "questions during a round", sentWithin[*ReqVerify](w, 0), "")
 	answer := intercept[*ReqVerify](w, diskB)
 	unasked := *answer
 	unasked.ID++
 	w.deliver(&unasked)
 	expect(t, "an answer to no question", w.done[first].Kind, 0)
+	later := confirm()
 	w.deliver(answer)
 	expect(t, "two disks have answered", w.done[first].Kind, DoneRead)
 	expect(t, "a request that came after the question", w.done[later].Kind, 0)
-	w.cut(diskC)
-	w.held = nil
-	expect(t, "questions of a repeated round", sent[*ReqVerify](w, func() { tr.run(); confirm() }), "A B")
+	w.cut(diskB)
+	expect(t, "questions after B's stream has broken", sentWithin[*ReqVerify](w, 0), "C")
 }
 
 func TestAStaleDiskConfirmsNoEpoch(t *testing.T) {
@@ -36,7 +100,7 @@ func TestAStaleDiskConfirmsNoEpoch(t *testing.T) {
 	tr.restore(diskC)
 	tr.run()
 	w.held = to[*ReqVerify](diskB)
-	expect(t, "questions", sent[*ReqVerify](w, func() { w.o.Confirm(tr.now, 99) }), "A B")
+	expect(t, "questions", sent[*ReqVerify](w, func() { w.o.Confirm(tr.now, 99) }), "A")
 	expect(t, "the confirmation", w.done[99].Kind, DoneRead)
 }
 
@@ -55,22 +119,24 @@ func TestWhichDisksMustConfirmAStrictRead(t *testing.T) {
 			tr.addExtent()
 			tr.strict = true
 			w := tr.serve()
+			w.read(lastBlock + 1) // from now on it is cached
 			w.held = to[*ReqVerify](c.silent...)
-			expect(t, "the read", w.ends(w.beginRead(lastBlock+1, 1)), c.want)
+			read := w.beginRead(lastBlock+1, 1)
+			tr.pass(50 * ms)
+			expect(t, "the read", w.ends(read), c.want)
 		})
 	}
 }
 
-func TestAnUnansweredRoundIsRepeatedAndLateAnswersCount(t *testing.T) {
+func TestAnUnansweredQuestionIsRepeatedAndLateAnswersCount(t *testing.T) {
 	tr, w := writtenTrace(t)
 	w.held = is[*ReqVerify]
-	w.o.Confirm(tr.now, 98)
-	late := intercept[*ReqVerify](w, diskA)
 	w.o.Confirm(tr.now, 99)
-	expect(t, "questions", sentWithin[*ReqVerify](w, 100*ms), "A B C")
-	w.deliver(intercept[*ReqVerify](w, diskA))
+	late, lost := intercept[*ReqVerify](w, diskA), intercept[*ReqVerify](w, diskB)
+	expect(t, "questions", sentWithin[*ReqVerify](w, 110*ms), "C A B")
+	again := intercept[*ReqVerify](w, diskB)
+	expect(t, "B is asked again", again.ID > lost.ID, true)
 	w.deliver(late)
-	w.held = to[*ReqVerify](diskC)
-	expect(t, "the first request", w.ends(98), DoneRead)
-	expect(t, "the second", w.ends(99), DoneRead)
+	w.deliver(again)
+	expect(t, "the request", w.ends(99), DoneRead)
 }

@@ -11,18 +11,18 @@ import (
 // has taken its volumes over. What it knows of a strict volume's mask, reservation and size may
 // then be out of date. So answers that depend on these wait for the disks, as reads do (B: C18): an
 // initiator that has just got the reservation, or uses new space, would otherwise be refused, and
-// take that for an error of its disk. Config strings and IDENTIFY do not wait: initiators find
-// volumes by them, also while too few disks answer.
+// take that for an error of its disk. Reads of the config string and IDENTIFY do not wait:
+// initiators find volumes by them, also while too few disks answer.
 
 // confirms reports whether the disks have to confirm an answer: one of a strict volume that shows
-// the mask or the reservation, or refuses a command because of the reservation or the size.
+// the mask or the reservation, or refuses a command because of the cluster's state.
 func (v *Volume) confirms(r *aoe.Request, reply []byte) bool {
 	const failure = 15
 	switch {
 	case !v.Conf.Strict:
 		return false
 	case r.Command != aoe.CommandATA:
-		return r.Command == aoe.CommandMask || r.Command == aoe.CommandReserve
+		return r.Command == aoe.CommandMask || r.Command == aoe.CommandReserve || reply[failure] != 0
 	}
 	a, _ := aoe.ParseATA(reply)
 	beyond := a.Command == aoe.StatusError && a.Feature == aoe.ErrRegNotFound

@@ -83,6 +83,20 @@ func TestWhichAnswersOfAStrictVolumeWaitForTheDisks(t *testing.T) {
 	}
 }
 
+// A paused owner may not know that the host has been attached.
+func TestAStrictVolumeConfirmsThatItRefusesAConfigString(t *testing.T) {
+	n := newNode(t, strict)
+	n.change(func(c *membership.Volume) { c.Access = membership.Access{Restricted: true} })
+	set := frame(aoe.AppendConfigRequest(nil, n.header(), aoe.ConfigSet, []byte("mine")))
+	n.diskStuck = true
+	if got := n.ask(set); got != silence {
+		t.Errorf("%s without the disks", got)
+	}
+	n.diskStuck = false
+	n.run(10 * ms)
+	n.expect("with the disks", set, failure)
+}
+
 func TestUnconfirmedAnswersAreDropped(t *testing.T) {
 	n := newIdleNode(t, strict)
 	n.diskStuck = true
