@@ -28,10 +28,6 @@ func TestPlacementFindsAllTheRoomThereIs(t *testing.T) {
 		if r := m.apply(1, c); !errors.Is(r.Err, ErrNoSpace) {
 			t.Errorf("level %d, %d extents: %v", level, want+1, r.Err)
 		}
-		c.SizeBytes = 24 << 31
-		if l, err := LevelFor(m.s.Clone(), c); err != nil || l != levelRoom {
-			t.Errorf("level %d: possible at %d: %v", level, l, err)
-		}
 		c.SizeBytes = want << 31
 		m.must(1, c)
 	}

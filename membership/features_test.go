@@ -1,7 +1,7 @@
 package membership
 
 import (
-	"errors"
+	"fmt"
 	"os"
 	"reflect"
 	"slices"
@@ -19,26 +19,6 @@ const (
 	levelFormat3 = int(CapFormat3)
 	levelMoves   = int(CapMigration)
 )
-
-// later is a command that only this release knows.
-type later struct{ Delete }
-
-func (*later) needs() Capability { return CapKeys }
-
-// Until an operator finishes an upgrade, every node can be downgraded.
-func TestLevelIsNotRaisedPastThePreviousRelease(t *testing.T) {
-	m := newClusterAt(t, autoLevel, 3, 1)
-	void := &Delete{Vol: 99}
-	if l, err := LevelFor(m.s.Clone(), void); err == nil || l > autoLevel {
-		t.Errorf("level %d for a command that fails at every level: %v", l, err)
-	}
-	if l, err := LevelFor(m.s.Clone(), &later{}); !errors.Is(err, ErrFeature) || !strings.Contains(err.Error(), "clade upgrade finish") || l > autoLevel {
-		t.Errorf("level %d for a command of this release: %v", l, err)
-	}
-	if err := FitsLevel(&later{}, levelTrust); err != nil {
-		t.Error(err)
-	}
-}
 
 // fieldsOf calls tell with the JSON name and value of each field of a command, or just of the field
 // named by only. It allocates the pointers and slices that it traverses.
@@ -97,29 +77,11 @@ func fill(v reflect.Value) {
 }
 
 // An older node stops at an unknown command, and ignores an unknown field, so its state would
-// diverge. testdata lists what the releases at each feature level know.
+// diverge. testdata lists what the releases know that can run beside this one.
 func TestNewCommandsAndFieldsRequireANewLevel(t *testing.T) {
-	for _, c := range []struct {
-		file  string
-		needs int
-		alone []string // these are never seen by an older node
-	}{
-		{"former-fields.txt", levelTrust, []string{
-			"cluster_init public",                                  // creates the cluster at its release's level
-			"feature_level keys node", "feature_level keys public", // sent only at the new level: see provenKeys
-			"volume upto", // used only by a new kind of command
-		}},
-		{"fields-level8.txt", levelMoves, nil},
-		{"fields-level9.txt", levelMoves + 1, nil},
-		{"fields-level10.txt", int(CapClones) + 1, nil},
-		{"fields-level11.txt", int(CapGroups) + 1, nil},
-		{"fields-level12.txt", int(CapNVMe) + 1, nil},
-		{"fields-level13.txt", int(CapStrict) + 1, nil},
-		{"fields-level14.txt", int(CapMounted) + 1, nil},
-		{"fields-level15.txt", 16, nil},
-		{"fields-level16.txt", 17, nil},
-	} {
-		text, err := os.ReadFile("testdata/" + c.file)
+	for _, level := range []int{15, 16} {
+		file := fmt.Sprintf("testdata/fields-level%d.txt", level)
+		text, err := os.ReadFile(file)
 		if err != nil {
 			t.Fatal(err)
 		}
@@ -129,24 +91,21 @@ func TestNewCommandsAndFieldsRequireANewLevel(t *testing.T) {
 				continue
 			}
 			if !slices.ContainsFunc(known, func(k string) bool { return strings.HasPrefix(k+" ", typ+" ") }) {
-				if l := LevelOf(row.empty()); l < c.needs {
-					t.Errorf("%s is not in %s, and proposed from feature level %d on", typ, c.file, l)
+				if l := LevelOf(row.empty()); l <= level {
+					t.Errorf("%s is not in %s, and proposed from feature level %d on", typ, file, l)
 				}
 				continue
 			}
 			var paths []string
 			fieldsOf(reflect.ValueOf(row.empty()), typ, "", func(path string, _ reflect.Value) { paths = append(paths, path) })
 			for _, path := range paths {
-				// Like the public key, the machine in cluster_init is never seen by an older node.
-				// Only the step to level 17 reads the physical nodes, and every node knows that level then.
-				if slices.Contains(known, path) || slices.Contains(c.alone, path) || path == "feature_level physical" ||
-					strings.HasPrefix(path, "cluster_init node machine") {
+				if slices.Contains(known, path) || strings.HasPrefix(path, "cluster_init ") { // no older node sees that
 					continue
 				}
 				b := row.empty()
 				fieldsOf(reflect.ValueOf(b), typ, path, func(_ string, v reflect.Value) { fill(v) })
-				if l := LevelOf(b); l < c.needs {
-					t.Errorf("%q is not in %s, and such a command is proposed from feature level %d on", path, c.file, l)
+				if l := LevelOf(b); l <= level {
+					t.Errorf("%q is not in %s, and such a command is proposed from feature level %d on", path, file, l)
 				}
 			}
 		}

@@ -81,12 +81,6 @@ func TestAStaleDiskMissesTheGrowth(t *testing.T) {
 func TestWhatCannotGrow(t *testing.T) {
 	m := served(t)
 	m.rejects(&Grow{Vol: 1, SizeBytes: 3 << 30}, ErrNotRelease) // at feature level 1
-	if l, err := LevelFor(m.s.Clone(), &Grow{Vol: 1, SizeBytes: 3 << 30}); err != nil || l != levelGrow || m.s.FeatureLevel != 1 {
-		t.Errorf("it would be possible at a higher one, not %d: %v", l, err)
-	}
-	if _, err := LevelFor(m.s.Clone(), &Grow{Vol: 1, SizeBytes: 1 << 30}); !errors.Is(err, ErrInvalid) {
-		t.Errorf("a smaller size, at any level: %v", err)
-	}
 	m = growable(t)
 	for _, c := range []struct {
 		grow Grow

@@ -81,6 +81,9 @@ func (b backend) Barrier(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, commandTimeout)
 	defer cancel()
 	_, err := outcome(b.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: &membership.Barrier{}}))
+	if refusal.CodeOf(err) == refusal.NeedsUpgrade {
+		return nil // a cluster this old changes no volume, and must be able to remove a lost node
+	}
 	return err
 }
 

@@ -139,6 +139,8 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	err := n.Removed()
 	switch {
 	case err != nil:
+	case n.ready.outdated() && r.Kind != "propose" && r.Kind != wire.KindLagCheck:
+		err = n.ready.check(&membership.Takeover{}) // the other requests need a served volume
 	case r.Kind == wire.KindGroup:
 		err = mayAskGroup(n.group.State().FeatureLevel, &r)
 	case r.DryRun:

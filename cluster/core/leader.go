@@ -151,6 +151,7 @@ func (l *leaderDuty) plan(nowNs int64, g *consensus.Group, ended bool) (revoke b
 	h := l.health(s)
 	for _, d := range l.planner.Plan(s, h, &view, nowNs) {
 		switch {
+		case d.Propose != nil && l.peers.out.check(d.Propose) != nil:
 		case d.Propose != nil:
 			if t, ok := d.Propose.(*membership.Takeover); ok && l.isDeleting(nowNs, t.Vol) {
 				continue

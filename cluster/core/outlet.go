@@ -17,6 +17,8 @@ type outlet struct {
 	group   *consensus.Group
 	repeats repeats
 
+	minLevel int // see Options
+
 	last lastTurn
 	sent sentFrames
 }
@@ -53,8 +55,22 @@ func (o *outlet) propose(b membership.Body) (uint64, error) {
 
 // proposeUnordered is propose for a command that may overtake the queued answers to hosts.
 func (o *outlet) proposeUnordered(b membership.Body) (uint64, error) {
+	if err := o.check(b); err != nil {
+		return 0, err
+	}
 	id := o.ids.next()
 	return id, o.group.Propose(membership.Header{ID: id, By: o.self, ClockMs: o.now / ms}, b)
+}
+
+// outdated reports whether the feature level is too low to serve. A joining node has level 0.
+func (o *outlet) outdated() bool { return o.group.State().FeatureLevel < o.minLevel }
+
+// check returns an error if the cluster is outdated, and a command has to wait for that to end.
+func (o *outlet) check(b membership.Body) error {
+	if o.outdated() {
+		return o.group.State().CheckWhileOutdated(b)
+	}
+	return nil
 }
 
 func (o *outlet) event(e Event) { o.Events = append(o.Events, e) }

@@ -134,7 +134,8 @@ func (n *Node) checkOwners(vols volumes) {
 		} else if v.FreeNs == 0 || v.freeEpoch != d.Epoch {
 			v.FreeNs, v.freeEpoch = max(n.now, 1), d.Epoch
 		}
-		mine := d.Owner == n.opt.ID && n.lease.Begun() && d.OwnerTerm == n.lease.Term() && d.Released < d.Epoch
+		mine := d.Owner == n.opt.ID && n.lease.Begun() && d.OwnerTerm == n.lease.Term() && d.Released < d.Epoch &&
+			!n.ready.outdated() // a leader of an older release may have chosen this node
 		switch {
 		case v.Owner != nil && (!mine || v.Epoch != d.Epoch):
 			n.dropOwner(v)

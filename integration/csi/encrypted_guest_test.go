@@ -11,7 +11,6 @@ import (
 
 	"clade/integration/guest"
 	"clade/integration/lab"
-	"clade/integration/upgrade"
 	"clade/integration/wait"
 )
 
@@ -59,10 +58,6 @@ func TestEncryption(t *testing.T) {
 func newLUKSGuest(t *testing.T, transport string) luksGuest {
 	overNVMe := transport == "nvme"
 	s := newSiteWith(t, lab.Spec{NVMe: overNVMe, NoSAN: overNVMe, DiskBytes: 2 << 30})
-	old, err := upgrade.Program("74760cc7") // the last release without encryption
-	must(t, err)
-	_, err = shell(t, "cp "+old+" "+s.dir+"/clade-old")
-	must(t, err)
 	g := luksGuest{site: s, transport: transport}
 	features := guest.Features{Node: true, CSI: true, NVMe: true, LUKS: true}
 	if !overNVMe {
@@ -93,22 +88,12 @@ func (g luksGuest) restart(args ...string) {
 }
 
 func (g luksGuest) neverPlaintext() {
-	g.t.Log("an old plugin refuses an encrypted volume, even while another volume leads it to the nodes")
-	g.sh("mv /bin/clade /bin/clade-new; mv /bin/clade-old /bin/clade")
-	g.restart()
 	h, plain, v := g.host, g.site.volume("plain", "ext4", oneNode), g.site.encrypted("refused", "ext4")
 	v.patiently(plain.create)
 	v.patiently(v.create)
 	plain.bring(h)
 	plain.write(h, 0, "public")
 	v.on(h, v.attach)
-	for _, fs := range []string{"ext4", "block"} {
-		if err := v.as(fs).stage(h); err == nil || !strings.Contains(err.Error(), v.id) {
-			g.t.Fatalf("the old plugin, with %s: %v", fs, err)
-		}
-	}
-	g.sh("mv /bin/clade-new /bin/clade")
-	g.restart()
 	plain.on(h, plain.unpublish, plain.unstage)
 
 	g.t.Log("plain contents are neither formatted nor used")

@@ -234,7 +234,7 @@ func TestAGuestLivesThroughFaults(t *testing.T) {
 		t.Run(fmt.Sprintf("MTU %d, %d paths", spec.MTU, spec.SANPaths), func(t *testing.T) {
 			spec.Nodes, spec.SizeBytes = 3, 256<<20
 			var err error
-			if spec.Binary, err = upgrade.Former(); err != nil && !errors.Is(err, upgrade.ErrNoHistory) {
+			if spec.Binary, err = upgrade.Newest(); err != nil && !errors.Is(err, upgrade.ErrNoHistory) {
 				t.Fatal(err)
 			}
 			s := newSite(t, spec)

@@ -3,7 +3,6 @@ package lab
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -15,8 +14,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/host/nvmehost"
-	"clade/integration/need"
-	"clade/integration/upgrade"
 	"clade/integration/wait"
 )
 
@@ -196,47 +193,6 @@ func TestRestoredMirrorWaitsForTheCurrentDisk(t *testing.T) {
 			d.endsWith('b')
 		})
 	}
-}
-
-// Until an upgrade is finished, Raft has no floors, so the image is served. The newer disk must
-// survive that. Afterwards, a machine that returns to its image from before the upgrade rejoins.
-func TestRestoredMachineDuringAnUpgrade(t *testing.T) {
-	slowRestoreTest(t)
-	previous, err := upgrade.Program("69d3ef89")
-	if errors.Is(err, upgrade.ErrNoHistory) {
-		t.Skip(err)
-	}
-	must(t, err)
-	d := newRestoreDrill(t, Spec{Nodes: 2, Witnesses: 1, Layout: "1+1", Binary: previous}, "")
-	must(t, d.l.TakeImages("n1"))
-	for _, node := range d.l.NodeNames() {
-		healthyAgain(t, d.l)
-		must(t, d.l.Stop(node))
-		must(t, d.l.Install(node, need.Clade(t)))
-		d.do(FaultRestart, node)
-	}
-	d.l.Spec.Binary = need.Clade(t)
-	healthyAgain(t, d.l)
-	handOff(t, d.l, "n1") // so that the image begins no epoch
-	d.imageBetween("n2")
-	d.do(FaultPowerLoss, AllNodes)
-	must(t, d.l.RestoreImages(DataDisks, "n2"))
-	d.do(FaultRestart, "n2", "n3")
-	d.fill('c')
-	d.do(FaultRestart, "n1")
-	d.awaitAlarm(AlarmNewerDisk, "(n2) went back")
-	d.readsNothing()
-	for _, command := range []string{"upgrade finish --yes", "volume force db --keep original --confirm db"} {
-		must(t, patiently(within(t, time.Minute), func() error {
-			_, err := d.l.Run(t.Context(), 0, append(strings.Fields(command), d.l.via("n1")...))
-			return err
-		}))
-	}
-	d.endsWith('b')
-
-	must(t, d.l.RestoreImages(WholeMachine, "n1"))
-	d.do(FaultRestart, "n1")
-	d.endsWith('b')
 }
 
 // Nothing can prevent the first reads of old data here, but either history can be kept.

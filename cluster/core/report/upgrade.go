@@ -1,8 +1,10 @@
 package report
 
 import (
+	"fmt"
 	"strings"
 
+	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -31,4 +33,26 @@ func (s *Status) upgradeNotice() {
 	}
 	s.choice("upgrade", "clade upgrade finish", "all nodes run the new release, but its new features stay off until "+
 		"the upgrade is finished; until then nodes can be downgraded")
+}
+
+// outdatedProblem names the nodes for which a cluster waits before it raises its feature level.
+func (w *View) outdatedProblem(out *Status) {
+	var awaited []string
+	for i := range out.Nodes {
+		n := &out.Nodes[i]
+		keyUnknown := !w.State.Has(membership.CapKeys) && n.State != "up"
+		if n.MaxFeature < membership.MinServingLevel || keyUnknown {
+			awaited = append(awaited, n.Name)
+		}
+	}
+	what := fmt.Sprintf("no volume is served until the cluster has raised its feature level from %d to %d",
+		w.State.FeatureLevel, membership.MinServingLevel)
+	do := "nothing: that happens automatically once there is a quorum"
+	if len(awaited) > 0 {
+		what += "; it waits for " + strings.Join(awaited, ", ")
+		do = "install this release on those nodes, and restart them; remove one that is permanently lost: " +
+			refusal.Command("node", "remove", awaited[0])
+	}
+	out.add("outdated", do, "%s", what).urgent()
+	out.Health = "down"
 }

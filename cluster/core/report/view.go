@@ -24,6 +24,7 @@ type View struct {
 	LeaseLeastNs int64 // shortest time that was left when the lease was renewed; 0: never renewed
 	Stats        Stats
 	Refused      *Problem // why the cluster does not admit this node; nil: it does
+	Outdated     bool     // the feature level is too low for this release to serve volumes
 	Log          OwnLog
 
 	Heard     []Heard       // sorted by node; of this one too
