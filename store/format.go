@@ -117,8 +117,14 @@ func VolumesOn(dev device.Device) (int, error) {
 // blankBytes is how much of a device Occupied reads.
 const blankBytes = 1 << 20
 
-// Wipe makes a device blank, so that no later search finds what it held.
+// Wipe makes a device blank, so that no later search finds what it held, and erases its metadata
+// backups, which contain the cluster's keys. The data of volumes stays: see device.Erase.
 func Wipe(dev device.Device) error {
+	for _, x := range FindNested(dev) {
+		if err := Wipe(x.Dev); err != nil {
+			return err
+		}
+	}
 	var layouts []*super
 	if all, err := readSupers(dev); err == nil {
 		layouts = all[:1]
@@ -129,6 +135,9 @@ func Wipe(dev device.Device) error {
 		err := clearMirrors(dev, s)
 		if err == nil {
 			err = device.WriteFull(dev, make([]byte, pageBytes), s.journalOffset())
+		}
+		if err == nil { // before the superblocks, which say where the backups are
+			err = clearRange(dev, s.imageAt(0), s.journalOffset())
 		}
 		if err != nil {
 			return fmt.Errorf("store: wipe: %w", err)

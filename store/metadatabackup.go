@@ -198,3 +198,23 @@ func ReadCopies(dev device.Device) ([][]byte, error) {
 	}
 	return out, nil
 }
+
+// EraseCopies erases the metadata backups of a disk that is not open, and what is left of earlier
+// ones. Everything else on the disk stays readable.
+func EraseCopies(dev device.Device) error {
+	all, err := readSupers(dev)
+	if err != nil {
+		return fmt.Errorf("store: %w", err)
+	}
+	var used [2]int64 // by the checkpoint in each image slot
+	for _, s := range all {
+		used[s.image] = max(used[s.image], int64(s.imageLen), int64(s.appendix.off)+int64(s.appendix.length))
+	}
+	for i, n := range used {
+		from := all[0].imageAt(uint32(i)) + (n+pageBytes-1)/pageBytes*pageBytes
+		if err := clearRange(dev, from, all[0].backupEnd(i)); err != nil {
+			return fmt.Errorf("store: %w", err)
+		}
+	}
+	return dev.Sync()
+}

@@ -13,10 +13,10 @@ type Nested struct {
 	Identity
 	Partition int           // from 1
 	Used      bool          // it has shards of volumes, as far as can be told
-	Dev       device.Device // the partition, for reading
+	Dev       device.Device // the partition
 }
 
-// section is a part of a device, for reading.
+// section is a part of a device, for reading and wiping.
 type section struct {
 	device.Device
 	from, bytes int64
@@ -25,6 +25,8 @@ type section struct {
 func (s *section) Size() int64 { return s.bytes }
 
 func (s *section) ReadAt(b []byte, off int64) (int, error) { return s.Device.ReadAt(b, s.from+off) }
+
+func (s *section) WriteAt(b []byte, off int64) (int, error) { return s.Device.WriteAt(b, s.from+off) }
 
 // ReadPast is the device's own.
 func (s *section) ReadPast(b []byte, off int64) error {

@@ -20,18 +20,24 @@ const (
 // for a tool or firmware to restore the table one day, over the data.
 func clearEnds(dev device.Device) error {
 	size := dev.Size()
+	if err := clearRange(dev, 0, min(headBytes, size)); err != nil {
+		return err
+	}
+	return clearRange(dev, max(size-tailBytes, 0), size)
+}
+
+// clearRange writes zeros to the parts of a range that do not read as zeros.
+func clearRange(dev device.Device, from, to int64) error {
 	buffer, release := device.Scratch(2 << 20)
 	defer release()
 	zeros, now := buffer[:1<<20], buffer[1<<20:]
-	for _, r := range [][2]int64{{0, min(headBytes, size)}, {max(size-tailBytes, 0), size}} {
-		for at := r[0]; at < r[1]; at += int64(len(zeros)) {
-			n := min(int64(len(zeros)), r[1]-at)
-			if device.ReadFull(dev, now[:n], at) == nil && bytes.Equal(now[:n], zeros[:n]) {
-				continue // usually blank: nothing to write
-			}
-			if err := device.WriteFull(dev, zeros[:n], at); err != nil {
-				return err
-			}
+	for at := from; at < to; at += int64(len(zeros)) {
+		n := min(int64(len(zeros)), to-at)
+		if device.ReadFull(dev, now[:n], at) == nil && bytes.Equal(now[:n], zeros[:n]) {
+			continue // usually blank: nothing to write
+		}
+		if err := device.WriteFull(dev, zeros[:n], at); err != nil {
+			return err
 		}
 	}
 	return nil

@@ -394,6 +394,12 @@ func (d *fileDevice) Prewrite(off, n int64) error {
 	return nil
 }
 
+// discard punches a hole. Unlike BLKDISCARD, that succeeds on a block device only if the device
+// guarantees to return zeros afterwards.
+func (d *fileDevice) discard(off, n int64) error {
+	return unix.Fallocate(int(d.f.Fd()), unix.FALLOC_FL_PUNCH_HOLE|unix.FALLOC_FL_KEEP_SIZE, off, n)
+}
+
 // Sync is fdatasync: size and contents, but not the times. The kernel reports a failed write-back only once, to one of the waiting calls, and the
 // next call succeeds. So calls run one after the other, and after one failure all fail.
 func (d *fileDevice) Sync() error {

@@ -42,7 +42,8 @@ func TestWhichDisksAreOpened(t *testing.T) {
 		orders, says string
 	}{
 		"a disk of this node":     {own, unchanged, "recover a", ""},
-		"an unknown disk":         {ident(4, 4, 1), unchanged, "", "the cluster does not know it"},
+		"an unknown disk":         {ident(4, 400, 1), unchanged, "", "the cluster does not know it"},
+		"a removed disk":          {ident(4, 4, 1), unchanged, "close a, erase a", ""},
 		"newer than the metadata": {ident(3, 3, 2), unchanged, "close a", "disk 3, generation 2; the cluster knows"},
 		"a detached disk": {own, func(x *table) { x.s.Disks[0].State = membership.DiskDetached },
 			"", "it is detached: to use it again: clade disk attach 3"},
@@ -109,20 +110,20 @@ func TestAHangingProbeDelaysOtherDisksOnlyBriefly(t *testing.T) {
 
 func TestADiskIsReleasedWhenTheClusterReassignsIt(t *testing.T) {
 	for name, c := range map[string]struct {
-		change func(*membership.State)
-		then   string
+		change    func(*membership.State)
+		now, then string
 	}{
-		"removed":                    {func(s *membership.State) { s.Disks = nil }, ""},
-		"replaced":                   {func(s *membership.State) { s.Disks[0].UUID = membership.UUID{4} }, ""},
-		"assigned to another node":   {func(s *membership.State) { s.Disks[0].Node = 2 }, ""},
-		"detached and then attached": {func(s *membership.State) { s.Disks[0].AttachGen++ }, "probe a"},
+		"removed":                    {func(s *membership.State) { s.Disks = nil }, ", erase a", ""},
+		"replaced":                   {func(s *membership.State) { s.Disks[0].UUID = membership.UUID{4} }, "", ""},
+		"assigned to another node":   {func(s *membership.State) { s.Disks[0].Node = 2 }, "", ""},
+		"detached and then attached": {func(s *membership.State) { s.Disks[0].AttachGen++ }, "", "probe a"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := newTable(t, ownDisk(3))
 			x.open("a", ident(3, 3, 1))
 			x.expect(2*missedMaxNs, "")
 			c.change(x.s)
-			x.expect(0, "release a")
+			x.expect(0, "release a"+c.now)
 			x.expect(0, c.then)
 		})
 	}

@@ -58,6 +58,21 @@ func (p *Policy) LetGo(s *membership.State, d *Disk) bool {
 		(moved || s.LetGo(d.Ident.Disk, membership.UUID(d.Ident.UUID), d.Ident.AttachGen))
 }
 
+// departed reports whether a path holds a disk that has left the cluster permanently.
+func (p *Policy) departed(s *membership.State, d *Disk) bool {
+	return d.State != Absent && p.LetGo(s, d) && s.DiskUUID(membership.UUID(d.Ident.UUID)) == nil &&
+		!d.LastUse.diverges(s)
+}
+
+// MayBeNeeded reports whether a disk that has left the cluster may hold the only copy of some data.
+// Reading that takes clade recover, and with it the disk's metadata backup.
+func MayBeNeeded(s *membership.State, has membership.Holdings) bool {
+	return s.AnyOrphaned(0, has) || slices.ContainsFunc(has, func(h raid.Holding) bool {
+		v := s.Volume(h.Vol)
+		return v != nil && len(v.GivenUp) > 0
+	})
+}
+
 // Forget drops the disks that are no longer expected, unless keep wants them, and returns them.
 // While a disk of this node is missing it drops none: device names change, and the disk may appear
 // under one of those.

@@ -70,3 +70,15 @@ func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 		})
 	}
 }
+
+func TestADepartedDiskKeepsItsMetadataBackupForAVolumeThatWasGivenUp(t *testing.T) {
+	v := &membership.Volume{}
+	v.Data.ID = 1
+	s, has := &membership.State{NextVolume: 2, Volumes: []*membership.Volume{v}}, membership.Holdings{{Vol: 1, MiB: 8}}
+	if MayBeNeeded(s, has) {
+		t.Error("the volume has all its data on other disks")
+	}
+	if v.GivenUp = v.GivenUp.With(3); !MayBeNeeded(s, has) {
+		t.Error("the only copy of the volume's data could no longer be recovered")
+	}
+}

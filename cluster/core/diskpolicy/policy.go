@@ -76,6 +76,7 @@ type Disk struct {
 	LastUse LastUse // the caller sets it before Read
 
 	again    bool         // it is tried again: Err and Do stay until that has ended, and the same Err is no news
+	erased   bool         // EraseKeys was ordered for the disk in Ident
 	released bool         // it worked, and was released at the cluster's request
 	outage   store.Outage // it cannot be read in part; none since it was open
 	retryNs  int64        // when to try it again; 0: not automatically
@@ -105,12 +106,13 @@ type Action uint8
 
 // The actions. Probe ends with a call of Read, Recover with one of Opened.
 const (
-	Probe   Action = iota + 1 // open the device, when it is closed, and read who the disk is
-	Recover                   // make a disk of the device that the probe has opened
-	Close                     // close the device, which holds no open disk
-	Release                   // take an open disk out of use, and tell the node first
-	Tell                      // tell the cluster about the disk's state
-	Halt                      // pass the Evidence to the node's MeetHistory
+	Probe     Action = iota + 1 // open the device, when it is closed, and read who the disk is
+	Recover                     // make a disk of the device that the probe has opened
+	Close                       // close the device, which holds no open disk
+	Release                     // take an open disk out of use, and tell the node first
+	Tell                        // tell the cluster about the disk's state
+	Halt                        // pass the Evidence to the node's MeetHistory
+	EraseKeys                   // the disk has left the cluster: erase its metadata backups, once the device is closed
 )
 
 // Trouble is why something did not succeed.
@@ -228,7 +230,7 @@ func (p *Policy) Read(now int64, s *membership.State, d *Disk, id store.Identity
 		return
 	}
 	if d.Ident.UUID != id.UUID {
-		d.outage = store.Outage{} // that was another disk
+		d.outage, d.erased = store.Outage{}, false // that was another disk
 	}
 	d.Ident = id
 	if s.Initialised() && !p.ours(s, id) {
@@ -345,6 +347,11 @@ func (p *Policy) Step(now int64, s *membership.State) []Order {
 	}
 	for _, d := range p.Disks {
 		p.agree(now, s, d)
+		if !d.erased && p.departed(s, d) {
+			d.erased = true
+			p.Spare(now, d)
+			p.order(Order{Disk: d, Do: EraseKeys, Identity: d.Ident})
+		}
 	}
 	out := p.orders
 	p.orders = nil

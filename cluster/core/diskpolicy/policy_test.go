@@ -36,7 +36,7 @@ func (x *table) orders(ns int64) string {
 	x.now += ns
 	var out []string
 	names := map[Action]string{Probe: "probe", Recover: "recover", Close: "close", Release: "release", Tell: "tell",
-		Halt: "halt"}
+		Halt: "halt", EraseKeys: "erase"}
 	for _, o := range x.p.Step(x.now, x.s) {
 		word := names[o.Do] + " " + o.Disk.Path
 		if o.Report != nil {
@@ -87,7 +87,7 @@ func TestALateRecoveryDoesNotDisplaceTheReplacementDisk(t *testing.T) {
 		t.Errorf("disk 3 is %+v", x.p.Used(3))
 	}
 	x.p.Read(x.now, x.s, old, ident(1, 3, 1), nil)
-	x.expect(0, "")
+	x.expect(0, "close old, erase old")
 	if gone := x.p.Forget(x.s, func(string) bool { return false }); len(gone) != 1 || gone[0] != old || len(x.p.Disks) != 1 {
 		t.Errorf("%d paths are forgotten", len(gone))
 	}

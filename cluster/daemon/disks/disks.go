@@ -218,6 +218,8 @@ func (m *Manager) Follow(s *membership.State) {
 			m.release(x, o.ID, o.Why)
 		case diskpolicy.Halt:
 			m.opt.Node.MeetHistory(clock.BootNs(), o.Evidence)
+		case diskpolicy.EraseKeys:
+			m.eraseKeys(x.Path, o.Identity, s.Clone())
 		case diskpolicy.Tell:
 			m.report(*o.Report)
 		}

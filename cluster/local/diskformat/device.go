@@ -328,11 +328,13 @@ type Use = mesh.DiskUse
 // WipeOptions says which device to make blank.
 type WipeOptions struct {
 	DryRun bool // only run the checks
+	Quick  bool // erase only signatures and keys
 
 	Dir, Path string
 	Destroy   []string                       // as in DiskAddRequest
 	Ask       func(UseRequest) (*Use, error) // the node in Dir; nil: there is none that runs
 	Agreed    func(holds string) error
+	Progress  func(erased, total int64) // in bytes; may be nil
 }
 
 // Wipe makes a device blank that no node uses, if the operator has agreed to what is destroyed. It returns what the device held.
@@ -352,10 +354,10 @@ func Wipe(opt WipeOptions) (held string, err error) {
 	if err != nil {
 		return "", err
 	}
-	if p.Holds == "" {
-		err = refusal.New("it can be used as it is", "disk %s is blank", path)
+	if p.Holds == "" { // a quick or interrupted wipe leaves that
+		p.Holds = "no known signature, but possibly old data"
 	}
-	if err == nil && id.Cluster != (membership.UUID{}) && p.MayBeOf(id.Cluster) {
+	if id.Cluster != (membership.UUID{}) && p.MayBeOf(id.Cluster) {
 		err = p.askNode(opt)
 	}
 	if err == nil {
@@ -369,6 +371,14 @@ func Wipe(opt WipeOptions) (held string, err error) {
 	}
 	if err == nil {
 		err = store.Wipe(p.Dev)
+	}
+	if err == nil && !opt.Quick {
+		var erased int64
+		err = device.Erase(p.Dev, func(n int64) {
+			if erased += n; opt.Progress != nil {
+				opt.Progress(erased, p.Dev.Size())
+			}
+		})
 	}
 	return p.Holds, errors.Join(err, p.Dev.Close())
 }

@@ -20,10 +20,13 @@ import (
 func diskWipeCommand(env *commandEnv) *cobra.Command {
 	var f confirmation
 	var destroy []string
+	var quick bool
 	cmd := &cobra.Command{
 		Use:   "wipe PATH",
-		Short: "Destroy the contents of a device",
-		Long: `Destroy the contents of a device, so that it is blank.
+		Short: "Erase a device",
+		Long: `Erase all data and keys on a device, by discarding its blocks or writing zeros. On a
+hard disk that takes hours. To reuse the device in Clade, --quick is enough: it erases
+only signatures and keys, and the data of volumes remains readable.
 
 If a cluster may still need the disk, the command refuses, and names the volumes that
 would be lost. To destroy them anyway, repeat their names with --destroy. If no volume
@@ -36,7 +39,9 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 				return refusal.Fail(refusal.Usage, "", "%w", err)
 			}
 			effect := func(holds string) string { return fmt.Sprintf("This DESTROYS what %s holds: %s.", path, holds) }
+			bar := cli.NewRegionProgress(cmd.ErrOrStderr(), "erasing")
 			opt := diskformat.WipeOptions{Dir: env.node.Dir, Path: path, Destroy: destroy, DryRun: f.dryRun,
+				Quick: quick, Progress: func(done, total int64) { bar.SetRegions(uint64(done>>20), uint64(total>>20)) },
 				Agreed: func(holds string) error { return cli.Confirm(cmd, f.yes, "%s", effect(holds)) }}
 			if s, err := env.node.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
 				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
@@ -48,6 +53,7 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 				}
 			}
 			held, err := diskformat.Wipe(opt)
+			bar.Finish()
 			if err != nil {
 				return SayDestroy(cmd, args, err)
 			}
@@ -57,13 +63,19 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 			done := struct {
 				Path      string `json:"path"`
 				Destroyed string `json:"destroyed"`
-			}{path, held}
+				Erased    bool   `json:"data_erased"`
+			}{path, held, !quick}
 			return env.out.print(cmd, done, func(w io.Writer) {
 				fmt.Fprintf(w, "%s is blank; destroyed there: %s\n", path, held)
+				if quick {
+					fmt.Fprintf(w, "only signatures and keys were erased, so the data remains readable; "+
+						"to erase it: %s\n", refusal.Command("disk", "wipe", path))
+				}
 			})
 		},
 	}
 	DestroyFlag(cmd, &destroy)
+	cmd.Flags().BoolVar(&quick, "quick", false, "erase only signatures and keys, not the data")
 	return f.add(cmd)
 }
 

@@ -1,0 +1,33 @@
+package daemon
+
+import (
+	"path/filepath"
+	"testing"
+
+	"clade/cluster/local/diskformat"
+	"clade/integration/wait"
+	"clade/membership"
+)
+
+func TestDisksThatLeaveTakeNoKeyAlong(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 4, 4)
+	l.awaitBackups()
+	hasKeys := func(node int) bool {
+		_, _, err := diskformat.ReadState(filepath.Join(l.nodes[node].dir, "disk"))
+		return err == nil
+	}
+	l.nodes[0].propose(&membership.DiskSetState{Disk: 2, Gen: 1, State: membership.DiskDetached})
+	l.nodes[0].propose(&membership.DiskRemove{Disk: 3})
+	wait.Until(t, "the removed disk has no keys", func() bool { return !hasKeys(2) })
+	l.nodes[0].propose(&membership.NodeLeave{Node: 4})
+	wait.Until(t, "the disk of the removed node has no keys", func() bool { return !hasKeys(3) })
+	if !hasKeys(0) || !hasKeys(1) {
+		t.Error("a disk that is in use, or only detached, has lost its metadata backup")
+	}
+
+	l.nodes[1].kill()
+	l.nodes[0].propose(&membership.DiskRemove{Disk: 2})
+	l.nodes[1].start()
+	wait.Until(t, "a disk that was removed while its node was down has no keys", func() bool { return !hasKeys(1) })
+}
