@@ -177,7 +177,6 @@ func TestWhichReportsOfANodeApply(t *testing.T) {
 func TestKeysAreRequiredOnlyOnceEveryNodeHasItsOwn(t *testing.T) {
 	m := servedAt(t, levelMACs).upgraded()
 	m.s.FeatureLevel = levelMACs
-	expect(t, "open without keys", m.s.Open(), true)
 	raise := func(keys ...byte) Body {
 		c := &SetFeatureLevel{Level: levelTrust}
 		for i, key := range keys {
@@ -200,7 +199,6 @@ func TestWhichInvitationsAreAccepted(t *testing.T) {
 		return &NodeInvite{Invite: Invite{Secret: Hash{1, secret}, UntilMs: untilMs}, NowMs: 5}
 	}
 	m := newClusterAt(t, MaxFeatureLevel, 1, 0).all(secretByHand(7), invite(1, 9))
-	expect(t, "open despite a join secret", m.s.Open(), false)
 	m.rejects(invite(2, 5), ErrInvalid)
 	m.all(&NodeUninvite{Secret: Hash{1, 1}})
 	expect(t, "after another one is revoked", validCredentials(m.s), "secret=7")

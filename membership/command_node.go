@@ -151,8 +151,7 @@ func (c *NodeJoin) apply(s *State, h Header) Result {
 		if err := s.admits(c); err != nil {
 			return Result{Err: err}
 		}
-		s.Credentials.Invites = slices.DeleteFunc(slices.Clone(s.Credentials.Invites),
-			func(i Invite) bool { return i.Secret == c.Secret && !i.Reusable })
+		s.redeem(c.Secret)
 	}
 	id := s.NextNode
 	s.NextNode++

@@ -137,6 +137,9 @@ const (
 	CapTrash         Capability = 16 // Volume.Deletion: protection and the trash
 	CapActivatedSize Capability = 16 // Volume.GrownFromBytes
 
+	CapInitialInvite  Capability = 17 // Invite.Initial and Invite.Used
+	CapKeepsSnapshots Capability = 17 // the API deletes manual snapshots with their volume only on request
+
 	CapShared     Capability = 17 // Access.Shared; an upgrade closes new volumes to all hosts
 	CapAutoStrict Capability = 17 // volumes are strict unless all nodes are physical machines
 )

@@ -40,12 +40,6 @@ func unhex(into, text []byte) error {
 	return nil
 }
 
-// Open reports whether any machine may join without an invite. Until the first volume is created,
-// there is no data to protect. A cluster that has had a join secret is never open.
-func (s *State) Open() bool {
-	return !s.Has(CapKeys) || (s.NextVolume <= 1 && !s.Credentials.JoinSecret().Reusable)
-}
-
 // JoinSecret returns the reusable invite, even if it is revoked, or the zero value.
 func (c *Credentials) JoinSecret() Invite {
 	for _, i := range c.Invites {
@@ -64,6 +58,30 @@ type Invite struct {
 	// Reusable marks the cluster's join secret, which admits any number of machines. A new one
 	// replaces it. A revoked one is kept with an UntilMs of 0, so that the cluster stays closed.
 	Reusable bool `json:"reusable,omitempty"`
+
+	// Initial marks the token that clade init prints. It admits any number of machines until the
+	// first volume is created. After that it admits one, unless it was Used before.
+	Initial bool `json:"initial,omitempty"`
+	Used    bool `json:"used,omitempty"`
+}
+
+// Valid reports whether an invite admits a machine now.
+func (s *State) Valid(i Invite, nowMs int64) bool {
+	return nowMs < i.UntilMs && (!i.Used || !s.hadVolume())
+}
+
+func (s *State) hadVolume() bool { return s.NextVolume > 1 }
+
+// redeem uses up the invite with a secret.
+func (s *State) redeem(secret Hash) {
+	invites := slices.Clone(s.Credentials.Invites)
+	for k := range invites {
+		if i := &invites[k]; i.Secret == secret && i.Initial && !s.hadVolume() {
+			i.Used, s.Credentials.Invites = true, invites
+			return
+		}
+	}
+	s.Credentials.Invites = slices.DeleteFunc(invites, func(i Invite) bool { return i.Secret == secret && !i.Reusable })
 }
 
 // NeverExpiresMs is the UntilMs of a join secret: the start of the year 9999.
@@ -82,7 +100,10 @@ type NodeInvite struct {
 func (*NodeInvite) CommandType() string { return "node_invite" }
 
 func (c *NodeInvite) needs() Capability {
-	if c.Reusable {
+	switch {
+	case c.Initial || c.Used:
+		return CapInitialInvite
+	case c.Reusable:
 		return CapJoinSecret
 	}
 	return CapKeys
@@ -143,27 +164,29 @@ func (c *NodeUninvite) apply(s *State, _ Header) Result {
 // Invited returns an error unless a machine with this secret may join now.
 func (s *State) Invited(secret Hash, nowMs int64) error {
 	for _, i := range s.Credentials.Invites {
-		if i.Secret == secret && nowMs < i.UntilMs {
+		if i.Secret == secret && s.Valid(i, nowMs) {
 			return nil
 		}
 	}
 	switch {
-	case s.Open():
-		return nil
 	case secret == Hash{} && s.Credentials.JoinSecret().Reusable:
 		return fmt.Errorf("%w: joining cluster %q needs its join secret (--secret-file) or a token; "+
 			"on any of its nodes: clade node invite", ErrToken, s.Name)
 	case secret == Hash{}:
-		return fmt.Errorf("%w: cluster %q holds volumes, so joining it needs a token; on any of its nodes: "+
-			"clade node invite", ErrToken, s.Name)
+		return fmt.Errorf("%w: joining cluster %q needs a token; on any of its nodes: clade node invite",
+			ErrToken, s.Name)
 	}
 	return fmt.Errorf("%w: the token was used, or is older than a day; for another one, on any node of cluster %q: "+
 		"clade node invite", ErrToken, s.Name)
 }
 
-// admits returns an error unless a new node may join with its key.
+// admits returns an error unless a new node may join with its key. The member that a machine asks
+// has checked Invited already. Logs contain joins without an invite from before the first volume,
+// and these must keep their effect.
 func (s *State) admits(c *NodeJoin) error {
-	if err := s.Invited(c.Secret, c.NowMs); err != nil {
+	unchecked := !s.hadVolume() && !s.Credentials.JoinSecret().Reusable &&
+		(c.Secret == Hash{} || !s.Has(CapInitialInvite))
+	if err := s.Invited(c.Secret, c.NowMs); err != nil && !unchecked {
 		return err
 	}
 	if c.Public == (PublicKey{}) {

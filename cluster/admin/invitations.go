@@ -69,8 +69,10 @@ func (x invitations) open(ctx context.Context) (map[api.OpenInvitation]membershi
 	}
 	all := map[api.OpenInvitation]membership.Body{}
 	for _, i := range state.Credentials.Invites {
-		all[api.OpenInvitation{ID: token.ID(i.Secret[:]), Kind: "node", ExpiresMs: i.UntilMs}] =
-			&membership.NodeUninvite{Secret: i.Secret}
+		if state.Valid(i, time.Now().UnixMilli()) {
+			all[api.OpenInvitation{ID: token.ID(i.Secret[:]), Kind: "node", ExpiresMs: i.UntilMs}] =
+				&membership.NodeUninvite{Secret: i.Secret}
+		}
 	}
 	for _, i := range state.Replication.Invitations {
 		all[api.OpenInvitation{ID: token.ID(i.ID[:]), Kind: "peer", Name: i.Name, ExpiresMs: i.ExpiresMs}] =

@@ -52,7 +52,7 @@ func newRoutedCluster(t *testing.T) *routedCluster {
 		c.dirs[i] = filepath.Join(root, cfg.Node)
 		opt := setup.JoinOptions{Dir: c.dirs[i], Config: cfg, Disks: []string{c.dirs[i] + ".img"}, DiskBytes: 64 << 20}
 		if i > 0 {
-			opt.Addr = c.nodes[0].Options().Config.Listen
+			opt.Addr = c.cluster.Token()
 		}
 		c.check(c.cluster.Prepare(t.Context(), opt))
 		c.start(i)

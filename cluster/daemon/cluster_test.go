@@ -34,6 +34,7 @@ import (
 // InProcess is an inprocess.Cluster. inprocess_test.go sets NewInProcess.
 type InProcess interface {
 	Prepare(context.Context, setup.JoinOptions) error
+	Token() string
 	Start(dir string, edit func(*Options)) (*Runtime, error)
 	NewPort(link.SwitchPortConfig) (*link.SwitchPort, error)
 	NewHost(aoe.MAC) (*initiator.Host, error)
@@ -277,11 +278,12 @@ func TestJoinSaysWhyItIsRefused(t *testing.T) {
 		{"address in use", func(o *setup.JoinOptions) { o.Config.Advertise = l.nodes[0].addr }, new(*refusal.Error)},
 		{"MTU too small", func(o *setup.JoinOptions) { o.MTUs = []int{1500} }, new(*refusal.Error)},
 		{"no address", func(o *setup.JoinOptions) { o.Addr = "nowhere" }, new(*refusal.Error)},
+		{"no token", func(o *setup.JoinOptions) { o.Addr = l.nodes[0].addr }, new(*refusal.Error)},
 		{"nobody there", func(o *setup.JoinOptions) { o.Addr = silent }, new(*setup.UnreachableError)},
 		{"witness with a disk", func(o *setup.JoinOptions) { o.Disks = []string{"/dev/null"} }, new(*refusal.Error)},
 		{"directory of another node", func(o *setup.JoinOptions) { o.Dir = l.nodes[0].dir }, new(*refusal.Error)},
 	} {
-		opt := setup.JoinOptions{Dir: t.TempDir(), Addr: l.nodes[0].addr, Witness: true, MTUs: []int{9000},
+		opt := setup.JoinOptions{Dir: t.TempDir(), Addr: l.door(), Witness: true, MTUs: []int{9000},
 			Config: config.Config{Node: "n9", Listen: free}}
 		test.edit(&opt)
 		_, err := setup.Join(t.Context(), opt)
@@ -311,6 +313,11 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 	removed := func(s *report.LocalStatus) bool {
 		return len(s.Problems) > 0 && strings.Contains(s.Problems[0].What, "removed from the cluster") && strings.Contains(s.Problems[0].Do, "clade join")
 	}
+	token, invite, err := setup.NewInvite(running.addr, running.r.keys.Own().Public)
+	if err != nil {
+		t.Fatal(err)
+	}
+	running.propose(invite)
 	down.kill()
 	for _, id := range []raid.NodeID{4, 3} {
 		l.nodes[0].propose(&membership.NodeLeave{Node: id})
@@ -323,7 +330,8 @@ func TestARemovedNodeIsToldSo(t *testing.T) {
 		running.inspect(func(r *Runtime) { knows = r.node.Removed() != nil })
 		return knows && removed(s)
 	})
-	_, err := setup.Join(l.within(patience), setup.JoinOptions{Dir: t.TempDir(), Addr: running.r.Addr(), Config: config.Config{Node: "late", Listen: "127.0.0.1:1"}})
+	_, err = setup.Join(l.within(patience), setup.JoinOptions{Dir: t.TempDir(), Addr: token,
+		Config: config.Config{Node: "late", Listen: "127.0.0.1:1"}})
 	var refused *refusal.Error
 	if !errors.As(err, &refused) || !strings.Contains(refused.What, "ask a member: n1 ("+l.nodes[0].r.Addr()) {
 		t.Errorf("a join through it: %v", err)

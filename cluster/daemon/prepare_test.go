@@ -44,8 +44,9 @@ func TestAJoinGoesOnWhereAnEarlierOneEnded(t *testing.T) {
 			}
 			return c, err
 		}
-		opt := setup.JoinOptions{Dir: dir, Addr: l.nodes[0].addr, MTUs: []int{9000}, Config: config.Config{Node: "n2", Listen: "127.0.0.1:1"},
-			Disks: []string{filepath.Join(dir, "disk")}, DiskBytes: labDiskBytes, Transport: mesh.Transport{Dial: dial}}
+		opt := setup.JoinOptions{Dir: dir, Addr: l.door(), MTUs: []int{9000},
+			Config: config.Config{Node: "n2", Listen: "127.0.0.1:1"},
+			Disks:  []string{filepath.Join(dir, "disk")}, DiskBytes: labDiskBytes, Transport: mesh.Transport{Dial: dial}}
 		_, err := setup.Join(t.Context(), opt)
 		if err == nil {
 			break

@@ -33,13 +33,13 @@ func (l *lab) invite() string {
 	return token
 }
 
-// door returns what a machine needs to join: an address, or a token if there are volumes.
+// door returns what a machine needs to join: the token of init, or a new one if there are volumes.
 func (l *lab) door() string {
 	l.t.Helper()
 	if len(l.nodes[0].status().Volumes) > 0 {
 		return l.invite()
 	}
-	return l.nodes[0].addr
+	return l.cluster.Token()
 }
 
 // stranger returns a caller whose key the cluster does not know.
@@ -87,6 +87,31 @@ func TestStrangersAreRefused(t *testing.T) {
 	if s := l.nodes[0].until("node 2 is up", func(s *report.LocalStatus) bool { return s.Nodes[1].State == "up" }); s.Nodes[1].Term != term {
 		t.Errorf("node 2 has term %d, was %d", s.Nodes[1].Term, term)
 	}
+}
+
+func TestTheTokenOfInitAdmitsMachinesUntilTheFirstVolume(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 3, 3) // the second and third nodes have joined with it
+	join := func(name, token string) error {
+		addr := l.listen("127.0.0.1:0").Addr().String()
+		_, err := setup.Join(l.within(patience), setup.JoinOptions{Dir: t.TempDir(), Addr: token, MTUs: []int{9000},
+			Config: config.Config{Node: name, Listen: addr, Advertise: addr}})
+		return err
+	}
+	refused := func(what, token string) {
+		t.Helper()
+		if err := join("late", token); err == nil || !strings.Contains(err.Error(), "clade node invite") {
+			t.Errorf("%s: %v", what, err)
+		}
+	}
+	refused("an address alone", l.nodes[0].addr)
+	once := l.invite()
+	if err := join("n4", once); err != nil {
+		t.Fatal(err)
+	}
+	refused("a used token of node invite", once)
+	l.create(1, layout21, 4<<20)
+	refused("the token of init after the first volume", l.cluster.Token())
 }
 
 // A token admits one machine, and only through the node that created it.

@@ -103,7 +103,7 @@ func (s *site) addNode() {
 	inprocess.RelaxTiming(&cfg)
 	opt := setup.JoinOptions{Dir: n.dir, Config: cfg, Disks: []string{disk}, DiskBytes: 256 * mib}
 	if len(s.nodes) > 0 {
-		opt.Addr = s.nodes[0].r.Addr()
+		opt.Addr = s.cluster.Token()
 	}
 	check(t, s.cluster.Prepare(s.ctx(), opt))
 	s.nodes = append(s.nodes, n)

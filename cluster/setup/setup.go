@@ -75,7 +75,7 @@ type InitOptions struct {
 	DryRun bool
 	// Strict makes new volumes strict by default.
 	Strict bool
-	// Secret is the join secret. With one, the cluster is never open, and Init creates no token.
+	// Secret is the join secret. With one, Init creates no token.
 	Secret secure.Secret
 	// Nodes is the number of machines that the cluster waits for: see membership.AwaitNodes.
 	Nodes int
@@ -85,7 +85,7 @@ type InitOptions struct {
 
 // Prepared is the result of Init and Join.
 type Prepared struct {
-	Token    string             `json:"token,omitempty"` // from Init: lets one machine join, for a day
+	Token    string             `json:"token,omitempty"` // from Init: see membership.Invite.Initial
 	Identity datadir.Identity   `json:"identity"`
 	Disks    []diskformat.Added `json:"disks"`
 	Warnings []string           `json:"warnings"`
@@ -160,7 +160,7 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	} else if err == nil {
 		var c *membership.NodeInvite
 		if out.Token, c, err = NewInvite(witnessDoor.TokenAddresses(cfg.Advertise, 1), keys.Own().Public); err == nil {
-			witnessDoor.First = c.Invite
+			c.Initial = true
 			_, err = f.propose(c)
 		}
 	}

@@ -81,7 +81,7 @@ var adviceStories = map[string]struct {
 			"snapshot create db old; write 5", `volume-2-room-\w+`, "snapshot delete e7.1@old|-y"},
 	}},
 	"two nodes": {func(t *testing.T) sites {
-		return clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $HOST:7770 --disk $WORK/b")
+		return clusterOf(t, "init --shelf 7 --disk $WORK/a", "join $TOKEN --disk $WORK/b")
 	}, []remedy{{"await HEALTHY", "two-nodes", "join --witness"}}},
 	"recovery": {threeDisks, []remedy{
 		{"volume create db --size 4MiB --layout 1+0 --disks 1; state export $WORK/state --disk $WORK/a; stop n1; " +

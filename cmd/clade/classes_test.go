@@ -34,8 +34,8 @@ func (s sites) playExample() {
 
 func TestDiskClasses(t *testing.T) {
 	t.Parallel()
-	s := clusterOf(t, "init --shelf 7 --disk $WORK/a --class ssd", "join $HOST:7770 --disk $WORK/b --class ssd",
-		"join $HOST:7770 --disk $WORK/c --class ssd")
+	s := clusterOf(t, "init --shelf 7 --disk $WORK/a --class ssd", "join $TOKEN --disk $WORK/b --class ssd",
+		"join $TOKEN --disk $WORK/c --class ssd")
 	out := s.expect("n1", "volume create db --size 4MiB")
 	for _, command := range []string{"df", "disk list", "disk show 1", "volume list", "volume show db", "status"} {
 		out += s.expect("n1", command)

@@ -68,7 +68,7 @@ func TestDryRunsNameWhatTheyWouldDestroy(t *testing.T) {
 	data := bytes.Repeat([]byte("precious"), 4<<20)
 	s.check(os.WriteFile(s.work+"/used", data, 0o600))
 	s.expect("n1", "disk add $WORK/used --force --dry-run", "destroys")
-	for _, command := range []string{"init", "join $HOST:7770"} {
+	for _, command := range []string{"init", "join $TOKEN"} {
 		s.expect("new", command+newNode+"$WORK/used,$WORK/new.img --force --dry-run", "destroys")
 	}
 	if readText(t, s.work+"/used") != string(data) {

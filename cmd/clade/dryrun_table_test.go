@@ -169,9 +169,9 @@ var accessStages = []stage{
 const newNode = " --node new --advertise $HOST:7780 --disk-size 64MiB --disk "
 
 var joinStages = []stage{{at: "new", actions: []action{
-	refused("join $HOST:7770"+newNode+"$WORK/a", ""),
-	accepted("join $HOST:7770"+newNode+"$WORK/d", ""),
-	refused("join $HOST:7770"+newNode+"$WORK/d", ""),
+	refused("join $TOKEN"+newNode+"$WORK/a", ""),
+	accepted("join $TOKEN"+newNode+"$WORK/d", ""),
+	refused("join $TOKEN"+newNode+"$WORK/d", ""),
 }}}
 
 const recoverLab = "recover --confirm lab --disk $WORK/a,$WORK/b,$WORK/d --timeout 1ms"
@@ -326,8 +326,8 @@ func threeDisks(t *testing.T) sites {
 // threeNodes is a cluster of three nodes with one disk each.
 func threeNodes(t *testing.T) sites {
 	return clusterOf(t, "init --shelf 7 --disk $WORK/a",
-		"join $HOST:7770 --disk $WORK/b",
-		"join $HOST:7770 --disk $WORK/c")
+		"join $TOKEN --disk $WORK/b",
+		"join $TOKEN --disk $WORK/c")
 }
 
 // clusterOf starts one node for each setup command.

@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -178,14 +179,16 @@ func TestInteractiveSetupNeedsNoFlags(t *testing.T) {
 	if screen, code = atTerminal(t, a, "y", bin, "init", "--dir", d1, "--node", "n1", "--disk", disk); code != cli.OK {
 		t.Fatalf("code %d:\n%s", code, screen)
 	}
+	token := printedToken.FindStringSubmatch(screen)[1]
+	shelf := regexp.MustCompile(`will be e\d+\.1`).FindString(screen)
 	n1 := startServing(t, "ip", "netns", "exec", a, bin, "serve", "--dir", d1)
 	eventually(t, "node", func() bool { return membersUp(d1) == 1 }, n1)
 	screen, _ = atTerminal(t, b, "n", bin, "init", "--dir", d2, "--disk", "/dev/null")
 	if !strings.Contains(screen, "There is a Clade cluster on this network already") ||
-		!strings.Contains(screen, "e2.1") {
+		strings.Contains(screen, shelf) {
 		t.Errorf("a second cluster is created without a warning, or on the same shelf:\n%s", screen)
 	}
-	screen, code = atTerminal(t, b, "y", bin, "join", "10.9.0.1:7770", "--dir", d2, "--node", "n2", "--disk", loopDevice(t, 0, "\x00"))
+	screen, code = atTerminal(t, b, "y", bin, "join", token, "--dir", d2, "--node", "n2", "--disk", loopDevice(t, 0, "\x00"))
 	if code != cli.OK ||
 		!strings.Contains(screen, "san0, MTU 9000 (has Clade nodes)") || !strings.Contains(screen, "10.9.0.2:7770") {
 		t.Errorf("code %d:\n%s", code, screen)

@@ -76,8 +76,8 @@ func TestFromOneMachineToThree(t *testing.T) {
 	}
 	does("init --node n1 --machine a/b --advertise $HOST:7770"+at, `machine: "a/b"`, "[exit 2]")
 	add("init --shelf 7", 1, "a")
-	add("join $HOST:7770", 2, "a")
-	add("join $HOST:7770", 3, "a")
+	add("join $TOKEN", 2, "a")
+	add("join $TOKEN", 3, "a")
 	does("volume create --size 8MiB --domain machine --layout 2+1"+at, "needs disks on 3 different machines, there are 1", "[exit 4]")
 	creates("first", "machine a has 3 shards", "any one of its 3 nodes may fail")
 	s.wait("n1", "but not the machine")

@@ -38,7 +38,10 @@ type script struct {
 	cluster *inprocess.Cluster
 	joins   bool // its nodes listen at their addresses, so that others can join
 	nodes   map[string]*daemon.Runtime
+	token   atomic.Value // that the first init has printed; $TOKEN in command lines
 }
+
+var printedToken = regexp.MustCompile(`clade join (\S+/\S+)`)
 
 func TestScripts(t *testing.T) {
 	columns := cli.Columns
@@ -176,10 +179,14 @@ func execute(args ...string) (string, int) {
 
 // run executes one command line and returns what it prints, normalised, and its exit code unless that is 0.
 func (s *script) run(args []string) string {
+	token, _ := s.token.Load().(string)
 	for i := range args {
-		args[i] = strings.NewReplacer("$WORK", s.work, "$HOST", s.host).Replace(args[i])
+		args[i] = strings.NewReplacer("$WORK", s.work, "$HOST", s.host, "$TOKEN", token).Replace(args[i])
 	}
 	text, code := execute(args...)
+	if printed := printedToken.FindStringSubmatch(text); printed != nil {
+		s.token.CompareAndSwap(nil, printed[1])
+	}
 	text = strings.NewReplacer(s.work, "$WORK", s.host, "$HOST").Replace(text)
 	text = detectedClass.ReplaceAllString(text, "")
 	for _, v := range varying {

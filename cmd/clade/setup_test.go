@@ -111,6 +111,15 @@ func membersUp(dir string) int {
 	return up
 }
 
+func joinSecretFlag(t *testing.T) string {
+	t.Helper()
+	path := filepath.Join(t.TempDir(), "join.secret")
+	if err := os.WriteFile(path, []byte(strings.Repeat("secret", 6)), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	return "--secret-file=" + path
+}
+
 // TestInitAndJoinServe runs what containers run: the same command line the first time, in any order, and ever after.
 func TestInitAndJoinServe(t *testing.T) {
 	t.Parallel()
@@ -118,8 +127,10 @@ func TestInitAndJoinServe(t *testing.T) {
 	a1, a2 := freeAddress(t), freeAddress(t)
 	d1, d2 := filepath.Join(work, "n1"), filepath.Join(work, "n2")
 	first := []string{"init", "--serve", "--dir", d1, "--node", "n1", "--advertise", a1, "--disk", filepath.Join(work, "disk1"), "--disk-size", "64MiB"}
+	secret := joinSecretFlag(t)
+	first = append(first, secret)
 	second := []string{"join", a1, "--serve", "--dir", d2, "--node", "n2", "--advertise", a2, "--disk", filepath.Join(work, "disk2"),
-		"--disk-size", "64MiB"}
+		"--disk-size", "64MiB", secret}
 
 	n2 := startServing(t, bin, second...)
 	eventually(t, "word that it waits", func() bool { return strings.Contains(n2.out.String(), "waiting: no answer from "+a1) }, n2)
@@ -184,8 +195,9 @@ func TestSystemdStopsANodeInOrder(t *testing.T) {
 	t.Parallel()
 	bin, work := need.Clade(t), t.TempDir()
 	a1, d1, d2 := freeAddress(t), filepath.Join(work, "n1"), filepath.Join(work, "n2")
-	n1 := startServing(t, bin, "init", "--serve", "--dir", d1, "--node", "n1", "--advertise", a1)
-	n2 := startServing(t, bin, "join", a1, "--serve", "--dir", d2, "--node", "n2", "--advertise", freeAddress(t))
+	secret := joinSecretFlag(t)
+	n1 := startServing(t, bin, "init", secret, "--serve", "--dir", d1, "--node", "n1", "--advertise", a1)
+	n2 := startServing(t, bin, "join", a1, secret, "--serve", "--dir", d2, "--node", "n2", "--advertise", freeAddress(t))
 	eventually(t, "cluster of two", func() bool { return membersUp(d1) == 2 && membersUp(d2) == 2 }, n1, n2)
 	worker, err := (&ctl.Target{Dir: d2}).Status(t.Context())
 	if err != nil {

@@ -156,9 +156,11 @@ func (c *controller) installByHand(deb string) {
 	setUp := "init --cluster prod"
 	for i, m := range c.nodes {
 		m.put(deb, "/root/previous.deb")
-		m.run(fmt.Sprintf("dpkg -i /root/previous.deb; clade %s --advertise 192.168.7.%d --nvme 192.168.7.%[2]d "+
+		out := m.run(fmt.Sprintf("dpkg -i /root/previous.deb; clade %s --advertise 192.168.7.%d --nvme 192.168.7.%[2]d "+
 			"--san none --disk /dev/sdb; systemctl enable --now clade; %s", setUp, 11+i, untilHealthy))
-		setUp = "join 192.168.7.11"
+		if token := printedToken.FindStringSubmatch(out); token != nil {
+			setUp = "join " + token[1]
+		}
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -44,15 +45,22 @@ func (m *machine) follow(script string) string {
 	return screen
 }
 
+var printedToken = regexp.MustCompile(`clade join (\S+/\S+)`)
+
 // installByManual creates a cluster of three machines, with the volume db.
 func (s *site) installByManual(deb string) (nodes []*machine) {
+	token := "TOKEN"
 	for i, command := range []string{"clade init", "clade join", "clade join"} {
 		m := s.boot(fmt.Sprint("n", i+1), "bookworm", 11+i)
 		m.put(deb, manualsDeb)
 		page := manual.Page(s.t, "docs/start/install.md").With("10.0.0.1", "192.168.7.11",
-			"10.0.0.2", fmt.Sprint("192.168.7.", 11+i), "n2", m.name, "/dev/sdb", "/dev/loop[0-9]*")
+			"10.0.0.2", fmt.Sprint("192.168.7.", 11+i), "n2", m.name, "/dev/sdb", "/dev/loop[0-9]*",
+			"--cluster prod", "--cluster prod --shelf 7")
 		m.follow(page.Script("apt install"))
-		m.run(page.Section("Create a cluster").Script(command)) // the manual has these for scripts
+		script := page.Section("Create a cluster").Script(command) // the manual has these for scripts
+		if printed := printedToken.FindStringSubmatch(m.run(strings.Replace(script, "TOKEN", token, 1))); i == 0 {
+			token = printed[1]
+		}
 		m.run(untilHealthy)
 		nodes = append(nodes, m)
 	}

@@ -40,7 +40,7 @@ mkfs.ext4 -q -d /tmp/files /tmp/image 8M
 clade status --wait
 clade host add self --nqn nqn.2026-01.com.example:self --no-auth --from 127.0.0.1
 clade volume create db --size 8MiB --thin --attach self
-clade initiator write --nvme 127.0.0.1:4420 --nqn nqn.2026-01.com.example:self e1.1 \
+clade initiator write --nvme 127.0.0.1:4420 --nqn nqn.2026-01.com.example:self db \
 	--depth 1 --timeout 5m < /tmp/image
 clade backup repository add nas /mnt/nas/clade --key-file /tmp/key --mbps 0.2`
 

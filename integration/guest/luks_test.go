@@ -146,11 +146,11 @@ systemctl restart networking`)
 	for _, l := range lines {
 		i.types(l)
 	}
-	i.sh("clade volume create --size 64MiB")
+	address := regexp.MustCompile(`e\d+\.1\b`).FindString(i.sh("clade volume create --size 64MiB"))
 	written := strings.Repeat("what nobody may read on a disk\n", 4096)
 	data := filepath.Join(dir, "data")
 	must(t, os.WriteFile(data, []byte(written), 0o600))
-	volume("write", "-i", "san", "e1.1", "--input", data)
+	volume("write", "-i", "san", address, "--input", data)
 	i.off()
 	if out, err := exec.Command("grep", "--count", "--text", "what nobody may read", vault).Output(); err == nil {
 		t.Errorf("the disk has it in %s lines", out)
@@ -161,7 +161,7 @@ systemctl restart networking`)
 	i.eventually(5*time.Minute, "clade status | grep missing") // the node runs without it
 	serveTang(t, space, system.Disk, "10.0.0.9", keys)
 	i.eventually(10*time.Minute, "clade status")
-	if volume("read", "-i", "san", "e1.1", "--length", fmt.Sprint(len(written))) != written {
+	if volume("read", "-i", "san", address, "--length", fmt.Sprint(len(written))) != written {
 		t.Error("the volume has other data after a boot")
 	}
 	i.off()

@@ -28,6 +28,7 @@ type Cluster struct {
 	Ports       []link.SwitchPortConfig // of each node, one per SAN path; Start sets their MACs
 
 	mtu   int
+	token string
 	mu    sync.Mutex
 	dirs  []string          // the position of a data directory determines the node's MACs
 	nodes []*daemon.Runtime // the latest one that was started from each directory
@@ -46,10 +47,17 @@ func (c *Cluster) Prepare(ctx context.Context, node setup.JoinOptions) error {
 		_, err := setup.Join(ctx, node)
 		return err
 	}
-	_, err := setup.Init(setup.InitOptions{Dir: node.Dir, Cluster: c.Name, Shelf: c.Shelf, SectorCount: c.SectorCount,
-		Witness: node.Witness, Config: node.Config, Disks: node.Disks, DiskBytes: node.DiskBytes, MTUs: node.MTUs})
+	out, err := setup.Init(setup.InitOptions{Dir: node.Dir, Cluster: c.Name, Shelf: c.Shelf,
+		SectorCount: c.SectorCount, Witness: node.Witness, Config: node.Config, Disks: node.Disks,
+		DiskBytes: node.DiskBytes, MTUs: node.MTUs})
+	if err == nil {
+		c.token = out.Token
+	}
 	return err
 }
+
+// Token returns what admits the first nodes, or "" before the cluster is created.
+func (c *Cluster) Token() string { return c.token }
 
 // Start starts or restarts the node of a data directory, after edit has changed its options.
 func (c *Cluster) Start(dir string, edit func(*daemon.Options)) (*daemon.Runtime, error) {

@@ -44,11 +44,13 @@ for machine in $nodes $hosts; do
 	EOF
 done
 
+(umask 077 && head -c 32 /dev/urandom | base64 >join.secret)
 for i in ${nodes//n/}; do
 	truncate -s 16G n$i.disk
 	role=$([ $i = 1 ] && echo init --shelf 7 || echo join 10.96.2.1:7770)
 	while :; do # like systemd, this restarts a node that a test has killed
 		nsenter --net=/run/netns/n$i clade $role --serve --dir "$PWD/n$i" --node n$i --machine n$i --san eth1 \
+			--secret-file "$PWD/join.secret" \
 			--advertise 10.96.2.$i:7770 --admin-https 10.96.2.$i:7772 --disk "$PWD/n$i.disk" || sleep 10
 	done >"$logs/n$i" 2>&1 &
 	await clade node list --dir n$i

@@ -63,8 +63,8 @@ func (l *Lab) initArgs() []string {
 	return append([]string{"init", "--cluster", l.Spec.Name, "--shelf", strconv.Itoa(int(l.Spec.Shelf))}, l.memberFlags(0, l.disksOf(0))...)
 }
 
-func (l *Lab) joinArgs(i int) []string {
-	return append([]string{"join", l.clusterAddr(0)}, l.memberFlags(i, l.disksOf(i))...)
+func (l *Lab) joinArgs(i int, token string) []string {
+	return append([]string{"join", token}, l.memberFlags(i, l.disksOf(i))...)
 }
 
 func (l *Lab) serveArgs(i int) []string {

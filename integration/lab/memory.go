@@ -157,7 +157,7 @@ func (m *Memory) addNode(ctx context.Context, name string, witness bool) error {
 		opt.Disks = append(opt.Disks, filepath.Join(m.spec.Dir, fmt.Sprintf("%s-disk%d", name, d+1)))
 	}
 	if len(m.nodes) > 0 {
-		opt.Addr = m.nodes[0].addr
+		opt.Addr = m.cluster.Token()
 	}
 	ctx, cancel := context.WithTimeout(ctx, commandMax)
 	defer cancel()

@@ -133,15 +133,17 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 	s := newUserSite(t)
 	names := []string{"n1", "n2", "n3"}
 	var listeners []string
-	setUp := "init --san none"
+	setUp := "init --san none --shelf 1"
 	for _, name := range names {
 		cluster, listener := need.Port(t, "127.0.0.1"), need.Port(t, "127.0.0.1")
-		s.run(fmt.Sprintf("%s --nvme %s --advertise %s --dir %[4]s --node %[4]s --machine %[4]s --admin-page none "+
+		printed := s.run(fmt.Sprintf("%s --nvme %s --advertise %s --dir %[4]s --node %[4]s --machine %[4]s --admin-page none "+
 			"--disk %[4]s.img --disk-size 1GiB", setUp, listener, cluster, name))
 		s.relaxTiming(name)
 		s.start(name)
 		listeners = append(listeners, listener)
-		setUp = "join " + cluster
+		if token := invited.FindSubmatch(printed); token != nil {
+			setUp = "join " + string(token[1])
+		}
 	}
 	s.await("n1", "all disks", func(st *NodeStatus) bool {
 		return st.Health == "healthy" && len(st.Disks) == len(names) && allVote(st)

@@ -102,7 +102,11 @@ func (l *Lab) make(ctx context.Context, tell func(string)) error {
 	for i := range l.Nodes {
 		args := l.initArgs()
 		if i > 0 {
-			args = l.joinArgs(i)
+			token, err := l.invite(ctx, 0)
+			if err != nil {
+				return err
+			}
+			args = l.joinArgs(i, token)
 		}
 		if _, err := l.Run(ctx, i, args); err != nil {
 			return err

@@ -67,6 +67,7 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 		addCapacity(w, out)
 		due = due.next(w, out)
 		w.problems(out, due)
+		w.adviseOnKeys(out)
 	}
 	out.inheritHealth(s)
 	markReceiving(out.Volumes)
@@ -74,11 +75,6 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	judgeGroups(out)
 	if !w.halted() { // its history may predate the other nodes' upgrades
 		out.upgradeNotice()
-	}
-	if s.Has(membership.CapKeys) && s.Open() {
-		out.inform("open", "create the first volume when all machines have joined; "+
-			"from then on a machine needs a token to join: clade node invite",
-			"any machine that reaches this cluster can join it until the first volume is created")
 	}
 	return out, due
 }

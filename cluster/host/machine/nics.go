@@ -7,6 +7,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net/netip"
 	"os"
 	"regexp"
@@ -202,17 +203,19 @@ func ChooseAddress(nics, san []NIC) (best netip.Addr, others []netip.Addr) {
 	return others[0], others[1:]
 }
 
-// FreeShelf returns the least shelf from 1 up that no target has.
-func FreeShelf(nics []NIC) uint {
+// RandomShelf returns a shelf that no target on the interfaces has. It is random because a cluster
+// that is switched off cannot be heard, and high because people choose low numbers.
+func RandomShelf(nics []NIC) uint {
 	taken := map[uint16]bool{}
 	for _, n := range nics {
 		for _, s := range n.shelves {
 			taken[s] = true
 		}
 	}
-	shelf := uint16(1)
-	for taken[shelf] {
-		shelf++
+	const lowest, count = 5000, 60_000 // Linux refuses 4095, and further shelves follow this one
+	shelf := uint16(lowest + rand.N(count))
+	for taken[shelf] && shelf > lowest {
+		shelf--
 	}
 	return uint(shelf)
 }

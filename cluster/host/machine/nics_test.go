@@ -2,6 +2,7 @@ package machine
 
 import (
 	"net/netip"
+	"slices"
 	"strings"
 	"testing"
 )
@@ -33,7 +34,18 @@ func TestTheSANIsDetectedFromItsTraffic(t *testing.T) {
 			t.Errorf("%s: SAN %q, or %v, address %s", c.name, got, Names(also), addr)
 		}
 	}
-	if got := FreeShelf([]NIC{{shelves: []uint16{2, 1, 7}}, {shelves: []uint16{3}}}); got != 4 {
-		t.Errorf("shelf %d", got)
+	var busy NIC
+	for shelf := range uint16(30_000) {
+		busy.shelves = append(busy.shelves, 2*shelf+1)
+	}
+	chosen := map[uint]bool{}
+	for range 20 {
+		shelf := RandomShelf([]NIC{busy})
+		if chosen[shelf] = true; slices.Contains(busy.shelves, uint16(shelf)) {
+			t.Errorf("shelf %d is in use", shelf)
+		}
+	}
+	if len(chosen) < 10 {
+		t.Errorf("20 clusters have chosen the shelves %v", chosen)
 	}
 }

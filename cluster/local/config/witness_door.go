@@ -4,7 +4,6 @@ import (
 	"net"
 	"net/netip"
 	"path/filepath"
-	"slices"
 	"strings"
 
 	"clade/cluster/local/datadir"
@@ -18,8 +17,6 @@ import (
 // WitnessDoor says whether a node may accept witnesses beside its cluster address.
 type WitnessDoor struct {
 	Allowed bool `json:"allowed,omitempty"` // the operator has not named an address to listen on
-	// First is the token of init. The second node uses it up, but the witness needs it too.
-	First membership.Invite `json:"first,omitzero"`
 }
 
 // LoadWitnessDoor returns the zero value if a data directory has no readable record.
@@ -49,12 +46,9 @@ func (w WitnessDoor) Secrets(s *membership.State, nowMs int64) (valid []membersh
 	if !w.Allowed || nodes > nodesOnACable {
 		return nil
 	}
-	invites := s.Credentials.Invites
-	if !hasWitness && s.Invited(w.First.Secret, nowMs) == nil {
-		invites = append(slices.Clip(invites), w.First)
-	}
-	for _, i := range invites {
-		if !i.Reusable && nowMs < i.UntilMs {
+	for _, i := range s.Credentials.Invites {
+		// The second node has used the token of init, and one witness needs it too.
+		if !i.Reusable && s.Valid(i, nowMs) && (!i.Used || !hasWitness) {
 			valid = append(valid, i.Secret)
 		}
 	}

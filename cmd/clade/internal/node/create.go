@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe"
+	"clade/cluster/host/machine"
 	"clade/cluster/local/config"
 	"clade/cluster/mesh"
 	"clade/cluster/setup"
@@ -23,9 +24,8 @@ type clusterFlags struct {
 func (c *clusterFlags) add(cmd *cobra.Command, strict *bool) {
 	fl := cmd.Flags()
 	fl.StringVar(&c.name, "cluster", "clade", "name of the cluster")
-	fl.UintVar(&c.shelf, "shelf", 1, "shelf (AoE major) of the cluster; no other target on the SAN may have it")
+	fl.UintVar(&c.shelf, "shelf", 0, "shelf (AoE major) of the cluster, unique on the SAN (default: random)")
 	fl.BoolVar(strict, "strict", false, "make new volumes strict by default, for nodes in virtual machines")
-	cli.OtherName(cmd, "default-strict", "strict")
 	fl.UintVar(&c.sectors, "sectors", 0,
 		"largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 }
@@ -40,7 +40,11 @@ func (*clusterFlags) refuse(cmd *cobra.Command) error {
 	return nil
 }
 
+// check also chooses the shelf, unless it is given.
 func (c *clusterFlags) check(cmd *cobra.Command) error {
+	if !cmd.Flags().Changed("shelf") {
+		c.shelf = machine.RandomShelf(nil)
+	}
 	if c.shelf > 0xFFFF {
 		return cli.WrongUsage(cmd, "--shelf %d: choose a number up to 65534", c.shelf)
 	}

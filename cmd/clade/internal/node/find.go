@@ -118,7 +118,7 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 		fmt.Fprintf(&out, "\nThis machine creates a cluster:\n\n")
 		line("cluster", "--cluster", "%s", cluster)
 		if !cmd.Flags().Changed("shelf") {
-			*shelf = machine.FreeShelf(have.nics)
+			*shelf = machine.RandomShelf(have.nics)
 		}
 		line("shelf", "--shelf", "%d: its volumes will be e%d.1, e%d.2, ...", *shelf, *shelf, *shelf)
 	} else {
@@ -169,7 +169,8 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	}
 	f.chooseDisks(cmd, have.disks, line)
 	if member == "" && slices.ContainsFunc(have.nics, func(n machine.NIC) bool { return len(n.Paths) > 0 }) {
-		fmt.Fprintf(&out, "\n  There is a Clade cluster on this network already. To add this machine to it, say no, then: clade join ADDRESS\n")
+		fmt.Fprintf(&out, "\n  There is a Clade cluster on this network already. To add this machine to it, say no,\n"+
+			"  and run the command that this prints on one of its nodes: clade node invite\n")
 	}
 	return out.String(), nil
 }

@@ -106,7 +106,6 @@ func (f *nodeFlags) add(cmd *cobra.Command) {
 	cli.RepeatFlag(cmd, &f.script.ifNotExists)
 	ctl.JoinSecretFlag(cmd, &f.script.secretFile)
 	addStopWaitFlag(fl, &f.script.stopWait)
-	cli.OtherName(cmd, "size", "disk-size")
 	fl.BoolVar(&f.serve, "serve", false, "then run the node, like 'clade serve'; if the directory is prepared already, only run the node")
 }
 
@@ -167,8 +166,8 @@ func NewInitCommand() *cobra.Command {
 Without --advertise, the command detects the SAN interface, the cluster address and
 blank disks, and asks for confirmation. A script confirms with --yes.
 
-With --secret-file, only machines with that secret or a token can join. Generate it
-beforehand: head -c 32 /dev/urandom | base64 > join.secret
+Other machines join with the token that init prints. A script can give init and join a
+secret instead, with --secret-file: head -c 32 /dev/urandom | base64 > join.secret
 
 init prepares the data directory, from which 'clade serve --dir DIR' runs the node.
 --sectors 16 (8 KiB) needs an MTU of at least 8228 on the SAN interfaces of all nodes;
@@ -210,7 +209,6 @@ func NewJoinCommand() *cobra.Command {
 		Use:   "join TOKEN",
 		Short: "Join this node to a cluster, with a token from 'clade node invite'",
 		Long: `Join this node to a cluster, with a token from 'clade init' or 'clade node invite'.
-Until the cluster has a volume or a join secret, the address of any member is enough.
 If TOKEN is -, the token is read from standard input, so that 'ps' never shows it.
 
 If the cluster has a join secret, give any member's address and --secret-file. With
