@@ -5,6 +5,7 @@ type Smart struct {
 	Failing     bool   `json:",omitempty"` // the drive predicts its own failure
 	WearPercent *int   `json:",omitempty"` // of an SSD's rated endurance; nil: not reported
 	Err         string `json:",omitempty"` // why the last query failed
+	Lost        bool   `json:",omitempty"` // earlier queries have succeeded
 	TooHot      bool   `json:",omitempty"`
 
 	// Defects has the counters of damaged media that are not 0, such as pending_sectors.

@@ -105,6 +105,9 @@ func (f *driveFacts) update(smart *wire.Smart, reported membership.Hardware) {
 	if smart != nil && smart.Err != "" && f.smart != nil && f.smart.Failing {
 		smart.Failing = true
 	}
+	if smart != nil && smart.Err != "" && f.smart != nil {
+		smart.Lost = f.smart.Lost || f.smart.Err == ""
+	}
 	f.smart = smart
 	f.hardware.Model = cmp.Or(f.hardware.Model, reported.Model)
 	f.hardware.Serial = cmp.Or(f.hardware.Serial, reported.Serial)

@@ -14,6 +14,7 @@ func (m *Manager) judgeDisks(now int64) {
 	samples := map[raid.DiskID]health.Sample{}
 	for id, x := range m.byID {
 		samples[id] = x.runner.TakeSample(now)
+		x.runner.Probe(now)
 	}
 	for _, id := range m.opt.Node.JudgeDisks(now, samples) {
 		m.byID[id].runner.TryWrite()

@@ -3,6 +3,7 @@ package disks
 import (
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/user"
@@ -78,13 +79,30 @@ func cut(err error) bool {
 
 // failure describes why a disk has failed that was in use.
 func failure(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
+	err = rootCause(err)
 	if noRoom(err) {
 		return &diskpolicy.Trouble{Err: err, Do: remedy(d, err), Soon: true}
 	}
 	return &diskpolicy.Trouble{Err: err, Cut: true,
-		Do: fmt.Sprintf("nothing: the node retries the disk automatically; "+
-			"if it has another name now (see lsblk): clade disk attach %d PATH; if it fails again, "+
-			"replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID)}
+		Do: fmt.Sprintf("check the disk and its cable, or replace it: clade disk replace %d PATH; the node retries the disk "+
+			"automatically; if it has another name now (see lsblk): clade disk attach %d PATH", d.ID, d.ID)}
+}
+
+// rootCause returns the end of a chain of errors. The node's log has the whole chain.
+func rootCause(err error) error {
+	for {
+		inner := errors.Unwrap(err)
+		if several, ok := err.(interface{ Unwrap() []error }); ok && len(several.Unwrap()) > 0 {
+			inner = several.Unwrap()[len(several.Unwrap())-1]
+		}
+		if errors.Is(inner, io.EOF) || errors.Is(inner, io.ErrUnexpectedEOF) {
+			return errors.New("the device is gone, or has shrunk")
+		}
+		if inner == nil {
+			return err
+		}
+		err = inner
+	}
 }
 
 // noRoom reports whether a disk file failed because its file system is full.

@@ -603,6 +603,9 @@ func (w *Disk) KeepCopy(data []byte) error {
 	defer w.own.Unlock()
 	w.syncing--
 	w.disk.EndCopy(job, err)
+	if err != nil {
+		w.gauges.probedNs.Store(0) // the device may be dead, so probe it immediately
+	}
 	if w.over() {
 		w.ring() // run waits for the last job
 	}

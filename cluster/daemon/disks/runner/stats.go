@@ -26,6 +26,8 @@ func (s *Stats) synced(ns int64) { s.Sync.Observe(float64(ns) / 1e9) }
 type gauges struct {
 	load     store.Load  // guarded by Disk.mu
 	advanced atomic.Bool // a call of the disk has returned since the last sample
+	probing  atomic.Bool
+	probedNs atomic.Int64 // when the last probe began
 }
 
 func (w *Disk) publish(load store.Load) {
