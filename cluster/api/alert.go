@@ -5,6 +5,8 @@ type Alerts struct {
 	Targets []AlertTarget `json:"targets"`
 	Mail    *AlertMail    `json:"mail,omitempty" doc:"Missing if no mail is sent"`
 	Open    []OpenAlert   `json:"open" doc:"The alerts whose cause still exists"`
+
+	MutedUntilMs int64 `json:"muted_until_ms,omitempty" doc:"Missing unless alerts are muted"`
 }
 
 // AlertTarget is one way in which the cluster reaches its operator.
@@ -35,7 +37,7 @@ type OpenAlert struct {
 // AlertsUpdate changes the settings that are present. An empty value removes a setting.
 type AlertsUpdate struct {
 	Webhook   *string `json:"webhook,omitempty" doc:"URL of an ntfy topic, or of a Slack-compatible receiver"`
-	Heartbeat *string `json:"heartbeat,omitempty" doc:"URL that is called every minute while the cluster serves"`
+	Heartbeat *string `json:"heartbeat,omitempty" doc:"URL that is called every 30 s while the cluster serves"`
 
 	MailTo       *string `json:"mail_to,omitempty" doc:"Separated by commas. Empty: remove all mail settings"`
 	MailFrom     *string `json:"mail_from,omitempty" doc:"Default: the user if that is an address, or else a recipient"`
@@ -44,11 +46,14 @@ type AlertsUpdate struct {
 	SMTPUser     *string `json:"smtp_user,omitempty"`
 	SMTPPassword *string `json:"smtp_password,omitempty" doc:"Needed again when the server changes"`
 	SMTPCACert   *string `json:"smtp_ca_cert,omitempty" doc:"The authority of the server's certificate, as PEM"`
+
+	MuteSeconds *int64 `json:"mute_seconds,omitempty" doc:"Send no alerts for this long, up to 7 days. 0 ends a mute"`
 }
 
 // AlertTest is the outcome of a test message to one target.
 type AlertTest struct {
 	Kind  string `json:"kind" doc:"As in a target"`
+	To    string `json:"to,omitempty" doc:"The recipient of a mail"`
 	Node  string `json:"node" doc:"The node that sent it"`
 	Error string `json:"error,omitempty" doc:"Missing if the receiver accepted the message"`
 }

@@ -6,6 +6,7 @@ import (
 	"net"
 	"net/mail"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"unicode"
@@ -58,7 +59,11 @@ func changeMail(t *membership.AlertTargets, c api.AlertsUpdate) error {
 			return invalid("the recipients %.200q: write up to %d mail addresses, separated by commas", *c.MailTo,
 				maxRecipients)
 		}
-		m.To = collect(list, func(a **mail.Address) string { return (*a).Address })
+		to := collect(list, func(a **mail.Address) string { return (*a).Address })
+		if len(m.To) > 0 && m.From == m.To[0] && !slices.Contains(to, m.From) {
+			m.From = "" // the default sender was this recipient, whose mailbox may be closed
+		}
+		m.To = to
 	}
 	if c.SMTP != nil {
 		server, err := mailServer(strings.TrimSpace(*c.SMTP), *cmp.Or(c.SMTPTLS, new("")))

@@ -14,7 +14,8 @@ func TestChangeAlertTargets(t *testing.T) {
 	before := membership.AlertTargets{Secrets: membership.AlertSecrets{MailPassword: "s3cret"},
 		Mail: membership.MailTarget{To: []string{"a@b.c"}, From: "a@b.c", Server: "mx:587", TLS: "starttls", User: "u"}}
 	for change, want := range map[string]string{
-		`{"mail_to": "X <x@y.z>, z@y.z"}`:            "[x@y.z z@y.z] a@b.c mx:587 starttls u } true",
+		`{"mail_to": "X <x@y.z>, z@y.z"}`:            "[x@y.z z@y.z] x@y.z mx:587 starttls u } true",
+		`{"mail_to": "x@y.z, a@b.c"}`:                "[x@y.z a@b.c] a@b.c mx:587 starttls u } true",
 		`{"smtp": "mx"}`:                             "mx:587 starttls u } true",
 		`{"smtp": "mx:465", "smtp_password": "new"}`: "mx:465 tls u } true",
 		`{"smtp": "::1", "smtp_user": ""}`:           "[::1]:587 starttls  } false",

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
+	"time"
 
 	"clade/cluster/core/report"
 	"clade/integration/need"
@@ -74,10 +75,10 @@ func TestOneCauseSendsOneAlert(t *testing.T) {
 	w.problems = []report.Problem{{Key: "volume-2", Cause: "node-3"}}
 	w.expect(minute) // a later effect
 	w.problems[0].Urgent = true
-	w.expect(minute, "begin volume-2")
+	w.expect(minute, "worse node-3")
 	w.nodes[2].start()
 	w.problems = []report.Problem{{Key: "volume-1"}} // it outlasts its cause
-	w.expect(minute, "end node-3", "begin volume-1", "end volume-2")
+	w.expect(minute, "end node-3", "begin volume-1")
 }
 
 func TestManyProblemsAreSummedUp(t *testing.T) {
@@ -147,7 +148,7 @@ func TestAnotherNodeDelivers(t *testing.T) {
 	w.expect(15*second, "begin config-0")
 	w.heartbeats = 0
 	w.expect(10 * minute)
-	if w.failures() != "" || w.heartbeats < 8 || w.heartbeats > 10 {
+	if w.failures() != "" || w.heartbeats < 18 || w.heartbeats > 20 {
 		t.Errorf("%d heartbeats; the status says %q", w.heartbeats, w.failures())
 	}
 }
@@ -199,7 +200,48 @@ func TestBriefFaultsThatRecur(t *testing.T) {
 
 	flap(20, minute) // longer episodes are told one by one, but only at first
 	pair := []string{"begin node-2-san-0", "end node-2-san-0"}
-	w.expect(2*hour, slices.Repeat(pair, recurringTimes)...)
+	w.expect(2*hour, slices.Repeat(pair, 2)...)
+}
+
+func TestAClosedMailboxDelaysNobodyElse(t *testing.T) {
+	anna, ben := MailTo("anna@example.org"), MailTo("ben@example.org")
+	w := newWorld(t, 3, anna, ben)
+	w.closed, w.problems = ben, []report.Problem{missingDisk}
+	w.expect(15*second, "begin disk-1")
+	w.expect(slowAfterNs+minute, "begin "+failureKey(ben))
+	w.problems = nil
+	w.expect(15*second, "end disk-1")
+	w.closed = ""
+	w.expect(slowRetryNs+minute, "begin disk-1", "end disk-1", "end "+failureKey(ben))
+}
+
+func TestAMuteDropsWhatPassesAndSendsWhatLasts(t *testing.T) {
+	w := newWorld(t, 3, Webhook, Heartbeat)
+	w.problems = []report.Problem{{Key: "disk-2"}}
+	w.expect(minute, "begin disk-2")
+	w.nodes[2].machine.Mute(20 * time.Minute)
+	w.run(second)
+	w.problems = []report.Problem{missingDisk}
+	for _, cut := range []bool{true, false} { // the work on the switch
+		for _, n := range w.nodes {
+			n.cut, n.shared = cut, 0
+		}
+		w.run(4 * minute)
+	}
+	w.reboot(w.nodes[0], minute)
+	w.heartbeats = 0
+	if w.expect(10 * minute); w.failures() != "note alerts-muted" || w.heartbeats == 0 {
+		t.Errorf("%d heartbeats; the status says %q", w.heartbeats, w.failures())
+	}
+	if w.expect(minute, "end disk-2", "begin disk-1"); w.failures() != "" {
+		t.Errorf("the status still says %q", w.failures())
+	}
+
+	w.nodes[1].machine.Mute(MaxMute)
+	w.problems = nil
+	w.expect(minute)
+	w.nodes[2].machine.Mute(0)
+	w.expect(minute, "end disk-1")
 }
 
 func TestAnOutageIsToldAfterwards(t *testing.T) {

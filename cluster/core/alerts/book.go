@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
+	"clade/cluster/core/report"
 	"clade/raid"
 )
 
@@ -19,7 +21,17 @@ const (
 	Heartbeat Channel = "heartbeat"
 )
 
-// Channels lists all channels.
+// MailTo returns the channel to one recipient. Each has its own, so that a closed mailbox delays
+// nobody else.
+func MailTo(address string) Channel { return Mail + ":" + Channel(address) }
+
+// Split returns one of Channels, and for mail the recipient.
+func (c Channel) Split() (kind Channel, address string) {
+	name, address, _ := strings.Cut(string(c), ":")
+	return Channel(name), address
+}
+
+// Channels lists all kinds of channels.
 var Channels = []Channel{Webhook, Mail, Command, Heartbeat}
 
 // Event is the occasion of a message.
@@ -33,6 +45,15 @@ const (
 	Test     Event = "test"
 )
 
+// Change says why an open alert has another Begin. Receivers know no other event for that.
+type Change string
+
+// The changes.
+const (
+	Worse    Change = "worse"
+	Improved Change = "improved"
+)
+
 const (
 	keepMs    = 7 * dayMs // how long an ended alert is remembered, and retried
 	maxAlerts = 128       // a book has to fit into one message between nodes
@@ -41,12 +62,19 @@ const (
 // Alert is one cause with its effects, from its first message to its last.
 type Alert struct {
 	ID   string      `json:"id"`
-	Key  string      `json:"key"`            // of its main problem
+	Key  string      `json:"key"`            // of its first main problem
 	Node raid.NodeID `json:"node,omitempty"` // the only node that knows the problem; 0: all do
 	What string      `json:"what"`
 	Do   string      `json:"do"`
+	// Short forms of What, for the beginning of a message. The previous release has none.
+	Headline string `json:"headline,omitempty"`
+	Risk     string `json:"risk,omitempty"`
 
-	Causes []string `json:"causes"`           // keys of the problems that keep it open
+	// How bad its latest message said things are.
+	Ranks    map[string]report.Rank `json:"ranks,omitempty"`     // of its causes, by object
+	RiskRank report.Rank            `json:"risk_rank,omitempty"` // of the volumes that they affect
+
+	Causes []string `json:"causes"`           // keys of problems; their objects keep it open
 	Urgent []string `json:"urgent,omitempty"` // keys of the problems that it has reported as urgent
 	Notice bool     `json:"notice,omitempty"` // its cause leaves the cluster HEALTHY
 	// Withdrawn says that it has ended as redundant, so only those who got it are told of its end.
@@ -56,9 +84,10 @@ type Alert struct {
 	BeganMs  int64 `json:"began_ms"`
 	RaisedMs int64 `json:"raised_ms"` // when its latest message became due
 
-	Stage int             `json:"stage"` // number of its latest message, from 1
-	Event Event           `json:"event"` // of that message
-	Sent  map[Channel]int `json:"sent"`  // the stage that each of its channels has received
+	Stage  int             `json:"stage"` // number of its latest message, from 1
+	Event  Event           `json:"event"` // of that message
+	Change Change          `json:"change,omitempty"`
+	Sent   map[Channel]int `json:"sent"` // the stage that each of its channels has received
 }
 
 // Open reports whether the alert's cause still exists.
@@ -75,7 +104,7 @@ func (a *Alert) Owes(c Channel) bool {
 
 // told reports whether any channel has received a message about the alert.
 func (a *Alert) told() bool {
-	return slices.ContainsFunc(Channels, func(c Channel) bool { return a.Sent[c] > 0 })
+	return slices.ContainsFunc(slices.Collect(maps.Values(a.Sent)), func(stage int) bool { return stage > 0 })
 }
 
 // Attempts is what a node reports of its deliveries through one channel.
@@ -94,11 +123,12 @@ type NodeReport struct {
 type Book struct {
 	Alerts []*Alert                   `json:"alerts,omitempty"` // oldest first
 	Nodes  map[raid.NodeID]NodeReport `json:"nodes,omitempty"`
+	Mute   Mute                       `json:"mute,omitzero"`
 }
 
 // Clone returns a copy that later changes do not affect.
 func (b *Book) Clone() Book {
-	out := Book{Nodes: maps.Clone(b.Nodes)}
+	out := Book{Nodes: maps.Clone(b.Nodes), Mute: b.Mute}
 	for _, a := range b.Alerts {
 		c := *a
 		c.Sent = maps.Clone(a.Sent)

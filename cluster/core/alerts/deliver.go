@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -15,14 +16,17 @@ const (
 	takeOverNs = 90 * second
 	// A failed attempt is repeated soon, and less often after slowAfterNs of failure.
 	retryNs, slowRetryNs, slowAfterNs = 10 * second, 5 * minute, 10 * minute
-	heartbeatNs                       = minute
-	failureBytes                      = 300
+	// heartbeatNs is half of the deadline that Uptime Kuma has by default.
+	heartbeatNs  = 30 * second
+	failureBytes = 300
 )
 
 // Message is one message to send. That for the channel Heartbeat is empty.
 type Message struct {
 	Event     Event
+	Change    Change
 	Key       string
+	Summary   string // what has happened and what is at risk, in a few words
 	What, Do  string
 	Urgent    bool
 	Cluster   string
@@ -46,28 +50,45 @@ type outbox struct {
 // failureKey is the key of the problem that a channel fails.
 func failureKey(c Channel) string { return "alerts-" + string(c) }
 
+// tendAll gives each usable channel an outbox, and forgets the failures of the others.
+func (m *Machine) tendAll() {
+	o := m.now
+	maps.DeleteFunc(m.outboxes, func(c Channel, box *outbox) bool {
+		return !slices.Contains(o.Channels, c) || box.targetsVersion != o.TargetsVersion
+	})
+	for c := range m.book.Nodes[m.self].Channels {
+		if m.outboxes[c] == nil {
+			m.setFailure(c, "")
+		}
+	}
+	for _, c := range o.Channels {
+		if m.outboxes[c] == nil {
+			m.outboxes[c] = &outbox{targetsVersion: o.TargetsVersion}
+		}
+		if c != Heartbeat {
+			m.tend(c)
+		}
+	}
+}
+
 // tend subscribes a channel to the open alerts, and notes which messages it is owed.
 func (m *Machine) tend(c Channel) {
 	o, box := m.now, m.outboxes[c]
-	usable := slices.Contains(o.Channels, c)
-	if !usable || box.targetsVersion != o.TargetsVersion {
-		*box = outbox{targetsVersion: o.TargetsVersion}
-		m.setFailure(c, "")
-	}
-	if !usable || c == Heartbeat {
-		return
-	}
+	kind, _ := c.Split()
 	owed := map[string]int64{}
 	for _, a := range m.book.Alerts {
-		if _, subscribed := a.Sent[c]; !subscribed && a.Open() && a.Key != failureKey(c) {
-			a.Sent[c] = 0
+		stage, subscribed := a.Sent[c]
+		joint, jointly := a.Sent[kind] // the previous release mails all recipients together
+		wanted := (a.Open() || jointly) && !slices.Contains(a.Causes, failureKey(c))
+		if (wanted && !subscribed) || (subscribed && joint > stage) {
+			a.Sent[c] = joint
 			m.changes++
 		}
 		if a.Owes(c) && c == Command && a.Node == 0 && o.olderNodeNotifies() {
 			a.Sent[c] = a.Stage
 			m.changes++
 		}
-		if since, known := box.owedNs[a.ID]; a.Owes(c) && known {
+		if since, known := box.owedNs[a.ID]; a.Owes(c) && known && !m.muted() {
 			owed[a.ID] = since
 		} else if a.Owes(c) {
 			owed[a.ID] = o.NowNs
@@ -99,7 +120,7 @@ func (m *Machine) ahead(c Channel, first raid.NodeID) (count int64) {
 // reports the outcome with Done before it asks again.
 func (m *Machine) Next(c Channel) *Message {
 	o, box := m.now, m.outboxes[c]
-	if o == nil || !slices.Contains(o.Channels, c) || o.NowNs < box.nextNs {
+	if box == nil || o.NowNs < box.nextNs {
 		return nil
 	}
 	if c == Heartbeat {
@@ -108,17 +129,20 @@ func (m *Machine) Next(c Channel) *Message {
 		}
 		return &Message{}
 	}
+	if m.muted() {
+		return nil
+	}
 	if m.service.sinceNs == 0 && o.NowNs-m.service.startedNs < settleNs {
 		return nil // the others may have sent what its stored book still owes
 	}
 	var next *Alert
-	blocked := map[string]bool{} // messages about one problem keep their order
+	blocked := map[string]bool{} // messages about one object keep their order
 	for _, a := range m.book.Alerts {
 		sinceNs, owed := box.owedNs[a.ID]
-		if !owed || !a.Owes(c) || blocked[a.Key] {
+		if !owed || !a.Owes(c) || blocked[report.ObjectOf(a.Key)] {
 			continue
 		}
-		blocked[a.Key] = true
+		blocked[report.ObjectOf(a.Key)] = true
 		mine := o.NowNs-sinceNs >= m.ahead(c, a.Node)*takeOverNs
 		// A message that the receiver rejects must not hold up the others.
 		if mine && (next == nil || box.failures[a.ID] < box.failures[next.ID]) {
@@ -136,9 +160,15 @@ func (m *Machine) message(a *Alert, c Channel) *Message {
 	x := &Message{Event: a.Event, Key: a.Key, What: a.What, Do: a.Do, Urgent: len(a.Urgent) > 0,
 		Cluster: o.Status.Name, Origin: o.NodeName(a.Node), BeganMs: a.BeganMs,
 		LastedSec: max(o.WallMs-a.BeganMs, 0) / 1000, id: a.ID, stage: a.Stage}
+	x.Summary = cmp.Or(a.Headline, a.What)
+	if a.Risk != "" && (a.Open() || a.Sent[c] == 0) { // volumes may still resync when the cause is gone
+		x.Summary += "; " + a.Risk
+	}
 	switch {
 	case a.Sent[c] == 0 && a.Open():
 		x.Event = Begin
+	case a.Sent[c] > 0 && a.Open():
+		x.Change = a.Change
 	case a.Sent[c] == 0: // it has ended before it could be delivered, so its end follows
 		x.Event, x.stage = Begin, a.Stage-1
 	case !a.Open():
@@ -156,7 +186,7 @@ func serves(o *Observation) bool {
 // Done takes the outcome of an attempt: failure is empty after a success. It reports whether the
 // channel has just begun to fail.
 func (m *Machine) Done(c Channel, x *Message, failure string) (beganToFail bool) {
-	o, box := m.now, m.outboxes[c]
+	o, box := m.now, cmp.Or(m.outboxes[c], &outbox{}) // the target may have been removed meanwhile
 	m.setFailure(c, clip(failure, failureBytes))
 	if failure != "" {
 		if beganToFail = box.failingNs == 0; beganToFail {
@@ -187,7 +217,7 @@ func (m *Machine) Done(c Channel, x *Message, failure string) (beganToFail bool)
 
 // RetryNow ends the pause after a failure, because a test of the channel has succeeded.
 func (m *Machine) RetryNow(c Channel) {
-	if box := m.outboxes[c]; box.failingNs != 0 {
+	if box := m.outboxes[c]; box != nil && box.failingNs != 0 {
 		box.nextNs = 0
 	}
 }
@@ -217,11 +247,24 @@ type Delivery struct {
 	Failure string   // why it fails; empty: it does not
 }
 
-// Delivery returns the state of a channel.
-func (m *Machine) Delivery(c Channel) (d Delivery) {
+// Delivery returns the state of a channel, or of all channels of a kind together.
+func (m *Machine) Delivery(kind Channel) (d Delivery) {
 	if m.now == nil {
 		return d
 	}
+	channels := m.now.channelsOf(kind)
+	if len(channels) == 0 { // other nodes may have a command
+		channels = []Channel{kind}
+	}
+	for _, c := range channels {
+		x := m.delivery(c)
+		d = Delivery{Nodes: x.Nodes, Pending: max(d.Pending, x.Pending), SentMs: max(d.SentMs, x.SentMs),
+			Failure: cmp.Or(d.Failure, x.Failure)}
+	}
+	return d
+}
+
+func (m *Machine) delivery(c Channel) (d Delivery) {
 	for _, a := range m.book.Alerts {
 		if a.Owes(c) {
 			d.Pending++
@@ -246,17 +289,27 @@ func (m *Machine) Delivery(c Channel) (d Delivery) {
 	return d
 }
 
-// Failures returns what the status should say about failing channels. The notify command and the
-// heartbeat cause only notices: scripts expect a cluster to stay HEALTHY when these fail.
+// Failures returns what the status should say about a mute and about failing channels. The notify
+// command and the heartbeat cause only notices: scripts expect the cluster to stay HEALTHY.
 func (m *Machine) Failures() (problems, notices []report.Problem) {
-	for _, c := range Channels {
-		d := m.Delivery(c)
+	if m.now == nil {
+		return nil, nil
+	}
+	if m.muted() {
+		notices = append(notices, m.muteNotice())
+	}
+	for _, c := range slices.Compact(slices.Sorted(slices.Values(append([]Channel{Command}, m.now.Channels...)))) {
+		d := m.delivery(c)
+		kind, address := c.Split()
 		if d.Failure == "" {
 			continue
 		}
 		p := report.Problem{Key: failureKey(c), Alerting: report.Alerting{PatienceNs: slowAfterNs},
-			What: fmt.Sprintf("alerts cannot be delivered by %s (%d waiting), %s", c, d.Pending, d.Failure),
+			What: fmt.Sprintf("alerts cannot be delivered by %s (%d waiting), %s", kind, d.Pending, d.Failure),
 			Do:   "they are retried. Repair the receiver, or correct it with clade alert set; then: clade alert test"}
+		if address != "" {
+			p.Kind, p.Of = "recipients get no alerts by mail", address
+		}
 		switch c {
 		case Heartbeat:
 			p.What = "the heartbeat URL cannot be called, " + d.Failure

@@ -170,8 +170,8 @@ func TestWhenTheHeartbeatIsSent(t *testing.T) {
 		change func(*solo)
 		want   int
 	}{
-		"one volume is healthy":      {volume(report.VolumeStatus{Health: "healthy"}), 3},
-		"one volume is degraded":     {volume(report.VolumeStatus{Health: "degraded"}), 3},
+		"one volume is healthy":      {volume(report.VolumeStatus{Health: "healthy"}), 6},
+		"one volume is degraded":     {volume(report.VolumeStatus{Health: "degraded"}), 6},
 		"no volume is served":        {volume(report.VolumeStatus{Health: "suspended"}), 0},
 		"another node leads":         {func(x *solo) { x.s.Leader = 2 }, 0},
 		"there is no leader":         {func(x *solo) { x.s.Leader = 0 }, 0},
@@ -180,7 +180,7 @@ func TestWhenTheHeartbeatIsSent(t *testing.T) {
 			x.failure = "refused"
 			x.run(slowAfterNs + minute)
 			x.failure = ""
-		}, 3},
+		}, 6},
 	} {
 		t.Run(name, func(t *testing.T) {
 			x := serving(t)

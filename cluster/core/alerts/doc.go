@@ -6,7 +6,9 @@
 // far each has been delivered. Nodes merge their copies directly, not through Raft, because the
 // most important alert is the one about a lost quorum.
 //
-//   - One node raises, repeats and ends the cluster's alerts: normally the leader. Each node does
+//   - An object, such as a disk, has one alert while it has problems. The alert remembers the rank
+//     that it has reported, and is restated when the rank rises or falls. See tracker.go.
+//   - One node raises, restates and ends the cluster's alerts: normally the leader. Each node does
 //     that for the problems that only it knows. See raise.go.
 //   - The same node delivers them. If it fails, the next one tries. Delivery is at least once: a
 //     node that dies just after sending causes a duplicate. See deliver.go.

@@ -59,10 +59,18 @@ func (o *Observation) Peers() (out []raid.NodeID) {
 	return out
 }
 
+// channelsOf returns this node's channels that are c, or are of the kind c.
+func (o *Observation) channelsOf(c Channel) []Channel {
+	return slices.DeleteFunc(slices.Clone(o.Channels), func(x Channel) bool {
+		kind, _ := x.Split()
+		return x != c && kind != c
+	})
+}
+
 // Senders returns the nodes that can use a channel, in the order in which they try.
 func (o *Observation) Senders(c Channel) (out []raid.NodeID) {
 	for _, n := range o.running() {
-		can := slices.Contains(o.Channels, c)
+		can := len(o.channelsOf(c)) > 0
 		if n.ID != o.Status.Self {
 			can = runsMachine(n) && can
 			if c == Command {
@@ -122,9 +130,6 @@ func New(self raid.NodeID, book Book, stamp Stamp) *Machine {
 	m := &Machine{self: self, book: Book{Nodes: map[raid.NodeID]NodeReport{}}, outboxes: map[Channel]*outbox{}}
 	m.cluster, m.own = newTracker(0), newTracker(self)
 	m.service = service{stamp: stamp, peers: map[raid.NodeID]peerService{}}
-	for _, c := range Channels {
-		m.outboxes[c] = &outbox{}
-	}
 	m.merge(&book)
 	return m
 }
@@ -136,26 +141,29 @@ func (m *Machine) Step(o *Observation) {
 		m.changes++
 	}
 	s := o.Status
-	own := slices.DeleteFunc(slices.Clone(o.Own), func(p report.Problem) bool { // the cluster reports these
-		return slices.ContainsFunc(s.Problems, func(c report.Problem) bool { return c.Key == p.Cause })
-	})
+	own := slices.Clone(o.Own)
+	for i := range own {
+		if slices.ContainsFunc(s.Problems, func(c report.Problem) bool { return c.Key == own[i].Cause }) {
+			own[i].Quiet = report.QuietInfo // the cluster reports it
+		}
+	}
 	calm := m.calm()
 	// A node that has just started may briefly lack its disks and links.
-	steady := !calm && o.serving() && o.NowNs-max(m.service.sinceNs, m.service.plannedNs) >= settleNs
+	steady := !calm && !m.muted() && o.serving() && o.NowNs-max(m.service.sinceNs, m.service.plannedNs) >= settleNs
 	m.cluster.observe(o, s.Alerts(), calm, steady, &m.book)
 	m.own.observe(o, own, calm, steady, &m.book)
 	m.withdrawQuorumAlerts()
-	if o.decider() == m.self {
+	if m.muted() {
+		m.service.compared = true // an outage that is over by now was expected
+	} else if o.decider() == m.self {
 		m.raiseOutage()
 		m.decide(&m.cluster)
 	}
-	if o.Reachable() {
+	if o.Reachable() && !m.muted() {
 		m.decide(&m.own)
 	}
 	m.book.prune(o.WallMs)
-	for _, c := range Channels {
-		m.tend(c)
-	}
+	m.tendAll()
 }
 
 // Changes counts the changes that should be stored, and passed on to the other nodes.
@@ -201,6 +209,10 @@ func (m *Machine) merge(theirs *Book) {
 		if changed[a.ID] {
 			m.changes++
 		}
+	}
+	if theirs.Mute.Version > m.book.Mute.Version {
+		m.book.Mute = theirs.Mute
+		m.changes++
 	}
 	for id, r := range theirs.Nodes {
 		if r.Version > m.book.Nodes[id].Version {

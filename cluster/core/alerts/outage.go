@@ -158,6 +158,11 @@ func (m *Machine) raiseOutage() {
 	}) {
 		return
 	}
+	for _, a := range m.book.Alerts {
+		if a.Key == OutageKey && a.Open() {
+			m.advance(a, End)
+		}
+	}
 	m.raise(Alert{Key: OutageKey, Causes: []string{OutageKey}, Urgent: []string{OutageKey}, BeganMs: beganMs,
 		What: "the whole cluster was down for " + report.About(lengthNs) + ", and is running again",
 		Do:   "find the cause of the outage, such as a power cut, and check the hosts; see: clade status"})

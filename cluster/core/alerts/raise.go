@@ -14,7 +14,7 @@ const (
 	// burst is the most alerts that one step raises. The rest are summed up in the last.
 	burst = 5
 	// Limits of an alert's texts, so that it fits into a push notification.
-	whatBytes, doBytes = 900, 600
+	briefBytes, whatBytes, doBytes = 160, 700, 500
 )
 
 // calm reports whether passing problems are to be expected: a node is rebooting, or the nodes are
@@ -23,18 +23,25 @@ func (m *Machine) calm() bool {
 	return m.cluster.plannedStop(m.now.NowNs) || m.now.NowNs < m.service.calmUntilNs
 }
 
-// decide ends, repeats and raises the alerts about a tracker's problems.
+// decide ends, updates and raises the alerts about a tracker's problems.
 func (m *Machine) decide(t *tracker) {
 	o := m.now
 	if t.node == 0 && m.service.sinceNs == 0 && o.NowNs-m.service.startedNs < bootNs {
 		return
 	}
-	for _, a := range t.open(&m.book) {
-		absentNs := o.NowNs - t.seenNs[a.ID]
-		if _, seen := t.seenNs[a.ID]; seen && m.isOver(a, absentNs) {
+	for _, a := range t.alerts(&m.book) {
+		times := t.open[a.ID]
+		switch {
+		case times == nil: // it was raised in this step
+		case m.believes(a, o.NowNs-times.seenNs, quietNs[min(m.earlier(a), len(quietNs)-1)]):
 			m.advance(a, End)
-		} else if absentNs == 0 && max(o.WallMs-a.RaisedMs, a.RaisedMs-o.WallMs) >= dayMs {
-			m.remind(t, a)
+		case t.worsened(a):
+			m.restate(t, a, Begin, Worse)
+		case times.seenNs != o.NowNs:
+		case m.believes(a, o.NowNs-times.trueNs, quietNs[min(1+a.Stage/4, len(quietNs)-1)]):
+			m.restate(t, a, Begin, Improved)
+		case max(o.WallMs-a.RaisedMs, a.RaisedMs-o.WallMs) >= dayMs:
+			m.restate(t, a, Reminder, "")
 		}
 	}
 	if t.node == 0 && o.serving() {
@@ -44,45 +51,40 @@ func (m *Machine) decide(t *tracker) {
 			}
 		}
 	}
-	news := t.news(o.NowNs, &m.book)
-	roots := report.Roots(news)
-	for _, f := range sumUp(report.Findings(news)) {
-		if !f.Urgent && len(t.open(&m.book)) >= maxAlerts/2 {
-			continue
+	findings := report.Findings(t.news(&m.book))
+	for i := range min(len(findings), burst) {
+		f, all := &findings[i], findings[i:i+1]
+		if i == burst-1 {
+			all = findings[i:]
 		}
-		a := Alert{Key: f.Key, Node: t.node, BeganMs: o.WallMs - (o.NowNs-t.problems[f.Key].beganNs)/msNs}
-		a.What, a.Do = f.Text()
-		a.Notice = slices.ContainsFunc(o.Status.Notices, func(p report.Problem) bool { return p.Key == f.Key })
-		for _, key := range f.Keys {
-			if roots[key] == key {
-				a.Causes = append(a.Causes, key)
-			}
-			if t.problems[key].Urgent {
-				a.Urgent = append(a.Urgent, key)
-			}
+		if f.Urgent || len(t.alerts(&m.book)) < maxAlerts/2 {
+			a := Alert{Key: f.Key, Node: t.node, BeganMs: o.WallMs - (o.NowNs-t.problems[f.Key].beganNs)/msNs}
+			t.describe(&a, all)
+			m.raise(a)
 		}
-		m.raise(a)
 	}
 }
 
-// isOver reports whether the absence of an alert's causes proves that they are gone.
-func (m *Machine) isOver(a *Alert, absentNs int64) bool {
+// quietNs is how long an improvement must last to be reported, by how often the object has
+// relapsed. An object that flaps thus keeps one open alert instead of flooding the operator.
+var quietNs = [...]int64{settleNs, minute, 10 * minute, hour}
+
+// believes reports whether an improvement that has lasted for lastedNs is real.
+func (m *Machine) believes(a *Alert, lastedNs, leastNs int64) bool {
 	o := m.now
 	switch {
 	case !o.serving() || o.NowNs-m.service.sinceNs < settleNs:
 		return false
 	case m.cluster.problems[report.SiteOffKey] != nil: // the status then has no other problems
 		return false
-	case absentNs >= hour || a.Key == OutageKey:
-		return absentNs >= settleNs
-	case m.earlier(a) >= recurringTimes-1:
-		return false
+	case lastedNs >= hour || a.Key == OutageKey:
+		return lastedNs >= settleNs
 	}
 	// A node that is away, or has just returned, may be the one that reports the problem.
 	if a.Notice && o.NowNs-m.service.lackedNs < minute {
 		return false
 	}
-	return absentNs >= settleNs && o.NowNs-m.service.plannedNs >= settleNs
+	return lastedNs >= leastNs && o.NowNs-m.service.plannedNs >= settleNs
 }
 
 // withdrawQuorumAlerts keeps one network failure from sending an alert for each node. Every node
@@ -90,7 +92,7 @@ func (m *Machine) isOver(a *Alert, absentNs int64) bool {
 // One is enough, and none is true if this node has had a quorum all along.
 func (m *Machine) withdrawQuorumAlerts() {
 	o := m.now
-	open := slices.DeleteFunc(m.cluster.open(&m.book), func(a *Alert) bool {
+	open := slices.DeleteFunc(m.cluster.alerts(&m.book), func(a *Alert) bool {
 		return !slices.Contains(a.Urgent, report.QuorumKey)
 	})
 	kept := max(slices.IndexFunc(open, (*Alert).told), 0)
@@ -104,31 +106,22 @@ func (m *Machine) withdrawQuorumAlerts() {
 	}
 }
 
-// earlier counts the recent alerts about the same problem. One that keeps coming back stays open
-// between its episodes, or it would flood the operator.
+// earlier counts the recent alerts about the same object.
 func (m *Machine) earlier(a *Alert) (count int) {
+	object := report.ObjectOf(a.Key)
 	for _, x := range m.book.Alerts {
-		if x.Key == a.Key && x.Node == a.Node && !x.Open() && !x.Withdrawn &&
-			a.BeganMs-x.RaisedMs < recurringNs/msNs {
+		recent := !x.Open() && !x.Withdrawn && a.BeganMs-x.RaisedMs < recurringNs/msNs
+		if recent && x.Node == a.Node && report.ObjectOf(x.Key) == object {
 			count++
 		}
 	}
 	return count
 }
 
-// raise opens an alert, or repeats the open one about the same problem, which has become worse.
+// raise opens an alert.
 func (m *Machine) raise(a Alert) {
-	if m.earlier(&a) >= recurringTimes-1 && a.Key != OutageKey {
-		a.What = "again and again: " + a.What
-	}
-	a.What, a.Do = clip(a.What, whatBytes), clip(a.Do, doBytes)
-	for _, x := range m.book.Alerts {
-		if x.Open() && x.Key == a.Key && x.Node == a.Node {
-			x.What, x.Do = a.What, a.Do
-			x.Causes, x.Urgent = union(x.Causes, a.Causes), union(x.Urgent, a.Urgent)
-			m.advance(x, Begin)
-			return
-		}
+	if m.earlier(&a) >= 2 && a.Key != OutageKey {
+		a.What, a.Headline = "again and again: "+a.What, "again and again: "+a.Headline
 	}
 	a.ID = fmt.Sprintf("%s/%d/%d", a.Key, m.self, m.now.WallMs)
 	a.Sent = map[Channel]int{}
@@ -136,48 +129,58 @@ func (m *Machine) raise(a Alert) {
 	m.book.Alerts = append(m.book.Alerts, &a)
 }
 
-// remind repeats an alert, in today's words and without the causes that are gone.
-func (m *Machine) remind(t *tracker, a *Alert) {
-	var causes []report.Problem
-	for _, key := range a.Causes {
-		if k := t.problems[key]; k != nil {
-			causes = append(causes, k.Problem)
+// restate makes a message due that describes an alert's objects as they are now. An object that
+// cannot be observed keeps its rank.
+func (m *Machine) restate(t *tracker, a *Alert, e Event, change Change) {
+	problems := t.report(func(x *object) bool { return a.about(x) || a.follows(x) })
+	if len(problems) == 0 {
+		return
+	}
+	causes, ranks := a.Causes, a.Ranks
+	t.describe(a, report.Findings(problems))
+	for _, key := range causes {
+		if name := report.ObjectOf(key); a.Ranks[name] == 0 && t.node == 0 && m.now.Status.Hides(name) {
+			a.Causes, a.Ranks[name] = append(a.Causes, key), max(ranks[name], 1)
 		}
 	}
+	m.advance(a, e)
+	a.Change = change
+	t.open[a.ID].trueNs = m.now.NowNs
+}
+
+// describe sets what an alert says. It replaces slices and maps, which copies of the book share.
+func (t *tracker) describe(a *Alert, findings []report.Finding) {
+	a.Causes, a.Urgent, a.Ranks = nil, nil, map[string]report.Rank{}
 	var texts []string
-	for _, f := range report.Findings(causes) {
-		texts = append(texts, f.What)
+	for i := range findings {
+		f := &findings[i]
+		what, _ := f.Text()
+		texts = append(texts, what)
+		for _, key := range f.Keys {
+			x := t.objects[t.problems[key].object]
+			if x.root == x.object || !slices.Contains(f.Keys, t.objects[x.root].Key) {
+				a.Causes, a.Ranks[x.object] = append(a.Causes, key), x.rank
+			}
+			if x.Urgent {
+				a.Urgent = append(a.Urgent, key)
+			}
+		}
 	}
-	if len(causes) > 0 {
-		a.What, a.Do = clip(strings.Join(texts, "; "), whatBytes), clip(causes[0].Do, doBytes)
+	first := &findings[0]
+	_, do := first.Text()
+	a.What, a.Do = clip(strings.Join(texts, "; "), whatBytes), clip(do, doBytes)
+	a.Headline, a.Risk = clip(first.Headline(), briefBytes), clip(first.Risk(), briefBytes)
+	if len(findings) > 1 {
+		a.Headline += fmt.Sprintf(" (1 of %d problems)", len(findings))
 	}
-	m.advance(a, Reminder)
+	a.Notice, a.RiskRank = first.Notice, t.risk(a.follows)
 }
 
 // advance makes the next message about an alert due.
 func (m *Machine) advance(a *Alert, e Event) {
 	a.Stage++
-	a.Event, a.RaisedMs = e, m.now.WallMs
+	a.Event, a.Change, a.RaisedMs = e, "", m.now.WallMs
 	m.changes++
-}
-
-// sumUp merges the findings beyond burst into one.
-func sumUp(findings []report.Finding) []report.Finding {
-	if len(findings) <= burst {
-		return findings
-	}
-	last := &findings[burst-1]
-	for _, f := range findings[burst:] {
-		last.What += "; " + f.What
-		last.Keys = append(last.Keys, f.Keys...)
-	}
-	last.What = fmt.Sprintf("%d more problems: %s", len(findings)-burst+1, last.What)
-	last.Do, last.Effects = "see: clade status", nil
-	return findings[:burst]
-}
-
-func union(a, b []string) []string {
-	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }
 
 func clip(text string, bytes int) string {

@@ -61,7 +61,7 @@ func TestAProblemThatBecomesUrgentRepeatsItsAlert(t *testing.T) {
 	x.show(missingDisk)
 	x.expect(minute, "begin disk-1")
 	x.s.Problems[0].Urgent = true
-	if m := x.expect(minute, "begin disk-1")[0]; !m.Urgent || m.Origin != "" {
+	if m := x.expect(minute, "worse disk-1")[0]; !m.Urgent || m.Origin != "" {
 		t.Errorf("sent %+v", m)
 	}
 	x.show()
@@ -137,8 +137,8 @@ func TestWithManyOpenAlertsOnlyUrgentOnesAreAdded(t *testing.T) {
 
 func TestWhichEarlierAlertsMakeAProblemARepeatedOne(t *testing.T) {
 	for name, c := range map[string]struct {
-		third *Alert
-		want  bool
+		second *Alert
+		want   bool
 	}{
 		"a recent one":         {ended("disk-1", startMs), true},
 		"one of yesterday":     {ended("disk-1", startMs-dayMs), false},
@@ -146,7 +146,7 @@ func TestWhichEarlierAlertsMakeAProblemARepeatedOne(t *testing.T) {
 		"one of a single node": {knownOnlyTo(2, ended("disk-1", startMs)), false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			x := serving(t, ended("disk-1", startMs-2), ended("disk-1", startMs-1), c.third)
+			x := serving(t, ended("disk-1", startMs-1), c.second)
 			x.show(missingDisk)
 			if m := x.expect(minute, "begin disk-1")[0]; strings.HasPrefix(m.What, "again and again") != c.want {
 				t.Errorf("the alert says %q", m.What)
@@ -175,5 +175,50 @@ func TestTheQuorumAlertOfANodeThatWasCutOffIsWithdrawn(t *testing.T) {
 				t.Errorf("it is withdrawn: %v", got)
 			}
 		})
+	}
+}
+
+func TestAnObjectThatFlapsBetweenStagesStaysAtItsWorst(t *testing.T) {
+	x := serving(t)
+	slow, dead := missingDisk, missingDisk
+	dead.Stage = 1
+	for range 10 {
+		x.show(slow)
+		x.run(30 * second)
+		x.show(dead)
+		x.run(30 * second)
+	}
+	x.expect(0, "begin disk-1", "worse disk-1")
+	x.show(slow)
+	x.expect(2*minute, "improved disk-1")
+}
+
+func TestTheStagesOfAnObjectShareOneAlert(t *testing.T) {
+	for _, keys := range [][]string{
+		{"disk-1-worn", "disk-1-stalls", "disk-1-defects", "disk-1-rots", "disk-1-unmonitored", "disk-1-smart"},
+		{"volume-1-room-soon", "volume-1-room-75"},
+		{"node-2-loss-0", "node-2-san-0"},
+		{"backup-waiting-volume-1-r", "backup-failing-volume-1-r"},
+	} {
+		x := serving(t)
+		x.run(minute)
+		for i, key := range keys {
+			x.s.Notices = []report.Problem{{Key: key}}
+			x.expect(minute, map[bool]string{true: "begin ", false: "worse "}[i == 0]+keys[0])
+		}
+		x.s.Notices = nil
+		x.expect(minute, "end "+keys[0])
+	}
+}
+
+func TestAnAlertAboutSeveralObjectsFollowsEach(t *testing.T) {
+	x := serving(t)
+	disks := []report.Problem{{Key: "disk-1", Kind: "disks are slow", Of: "1", What: "disk 1 is slow"},
+		{Key: "disk-2", Kind: "disks are slow", Of: "2", What: "disk 2 is slow"}}
+	x.show(disks...)
+	x.expect(minute, "begin disk-1")
+	x.show(disks[1])
+	if m := x.expect(2*minute, "improved disk-1")[0]; m.Summary != disks[1].What {
+		t.Errorf("the alert says %q", m.Summary)
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"maps"
 	"regexp"
 	"slices"
-	"strings"
 
 	"clade/cluster/core/report"
 )
@@ -13,18 +12,16 @@ import (
 // A fault that ends before it is reported is recurring after recurringTimes episodes within
 // recurringNs. It stays so until it has been absent for that long.
 const (
-	recurringTimes  = 4
-	recurringNs     = 6 * hour
-	recurringSuffix = "-recurring"
+	recurringTimes = 4
+	recurringNs    = 6 * hour
 )
 
 // faultKey matches the problems of nodes, links and disks. Volumes and the quorum are left out:
-// they also pause for every handoff and election.
-var faultKey = regexp.MustCompile(`^(node|apart|links|local-san|disk)-`)
+// they also pause for every handoff and election. So are a node's own problems, which repeat these.
+var faultKey = regexp.MustCompile(`^(node|apart|links|disk)-`)
 
 func isFault(p *report.Problem) bool {
-	return p.Quiet == "" && p.PatienceNs == 0 && faultKey.MatchString(p.Key) &&
-		!strings.HasSuffix(p.Key, recurringSuffix)
+	return p.Quiet == "" && p.PatienceNs == 0 && !p.Flapping && faultKey.MatchString(p.Key)
 }
 
 // recurrences has the brief faults of the last hours, by key.
@@ -45,7 +42,7 @@ func (r recurrences) note(p *report.Problem, nowNs int64) {
 		e = &episodes{}
 		r[p.Key] = e
 	}
-	e.what = p.What
+	e.what = p.Headline()
 	e.endedNs = append(e.endedNs[max(len(e.endedNs)-recurringTimes+1, 0):], nowNs)
 	e.recurring = e.recurring || (len(e.endedNs) == recurringTimes && nowNs-e.endedNs[0] <= recurringNs)
 }
@@ -59,13 +56,13 @@ func (r recurrences) problems(nowNs int64) (out []report.Problem) {
 		if !e.recurring {
 			continue
 		}
-		p := report.Problem{Key: key + recurringSuffix,
-			What: fmt.Sprintf("a brief failure keeps recurring, %d or more times within %d hours: %s",
-				recurringTimes, recurringNs/hour, e.what),
+		p := report.Problem{Key: key + report.RecurringSuffix, Alerting: report.Alerting{Flapping: true},
+			What: fmt.Sprintf("%s, briefly but repeatedly: %d or more times within %d hours",
+				e.what, recurringTimes, recurringNs/hour),
 			Do: "check the cables, the power and the log of that machine; see also: clade events --since 6h"}
 		for _, other := range earlier {
 			if apartNs := r[other].lastNs() - e.lastNs(); max(apartNs, -apartNs) < settleNs {
-				p.Cause = other + recurringSuffix
+				p.Cause, p.Unlisted = other+report.RecurringSuffix, true
 			}
 		}
 		out, earlier = append(out, p), append(earlier, key)

@@ -77,7 +77,7 @@ func (x *solo) expect(ns int64, want ...string) (sent []Message) {
 	sent, x.sent = x.sent, nil
 	var got []string
 	for _, m := range sent {
-		got = append(got, fmt.Sprint(m.Event, " ", m.Key))
+		got = append(got, label(&m))
 	}
 	if !slices.Equal(got, want) {
 		x.t.Fatalf("sent %q, not %q", got, want)

@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"maps"
 	"slices"
 
@@ -17,16 +18,36 @@ const settleNs = 10 * second
 type tracker struct {
 	node      raid.NodeID         // whose problems these are; 0: the cluster's
 	problems  map[string]*tracked // by key
-	seenNs    map[string]int64    // by the id of an open alert: when one of its causes last existed
+	objects   map[string]*object  // those that have problems, by report.ObjectOf
+	open      map[string]*openAlert
 	recurring recurrences
 }
 
 type tracked struct {
 	report.Problem
+	object    string
+	rank      report.Rank
 	beganNs   int64
-	dueNs     int64 // since when it has been as urgent, as explained and as patient as it is now
+	dueNs     int64 // since when it has been as bad, as explained and as patient as it is now
+	lasted    bool  // for long enough to be reported
 	explained bool  // by another problem
 	fault     bool  // it counts as an episode if it ends before it is reported: see recurrences
+}
+
+// due reports whether the problem is a reason for a message. An effect is reported with its cause.
+func (k *tracked) due() bool { return k.lasted && (k.Urgent || !k.explained) }
+
+// object is a disk, a volume's space, a node's SAN links, or anything else that has problems.
+type object struct {
+	*tracked             // its worst problem that is due, or else its worst
+	worst    report.Rank // of all its problems
+	root     string      // the object that is its root cause; its own name if there is none
+}
+
+// openAlert is what a tracker remembers of an open alert, by its id.
+type openAlert struct {
+	seenNs int64 // when one of its causes last existed, or could not be observed
+	trueNs int64 // when things were last as bad as its latest message says
 }
 
 func newTracker(node raid.NodeID) tracker {
@@ -42,37 +63,129 @@ func (t *tracker) observe(o *Observation, problems []report.Problem, calm, stead
 	for _, p := range problems {
 		k := t.problems[p.Key]
 		if k == nil {
-			k = &tracked{beganNs: o.NowNs, dueNs: o.NowNs}
+			k = &tracked{object: report.ObjectOf(p.Key), beganNs: o.NowNs}
 		}
-		explained := roots[p.Key] != p.Key
-		worsened := (p.Urgent && !k.Urgent) || (k.explained && !explained && !p.Urgent) ||
+		rank, explained := k.rank, roots[p.Key] != p.Key
+		if rank == 0 || p.Urgent != k.Urgent || p.Alerting != k.Alerting { // Rank parses the key
+			rank = p.Rank()
+		}
+		worsened := rank > k.rank || (k.explained && !explained && !p.Urgent) ||
 			(k.Quiet != "" && p.Quiet == "") || p.PatienceNs < k.PatienceNs
 		if worsened || (calm && !p.Urgent && p.PatienceNs < report.RebootNs) {
 			k.dueNs = o.NowNs
 		}
-		k.Problem, k.explained = p, explained
+		k.Problem, k.rank, k.explained = p, rank, explained
+		k.lasted = p.Quiet == "" && o.NowNs-k.dueNs >= max(settleNs, p.PatienceNs)
 		k.fault = k.fault || (isFault(&p) && !explained && steady)
 		next[p.Key] = k
 	}
 	for key, k := range t.problems {
-		if next[key] == nil && k.fault && !k.Planned && !t.accountedFor(key, book) {
+		if next[key] == nil && k.fault && !k.Planned && !t.accountedFor(k, book) {
 			t.recurring.note(&k.Problem, o.NowNs)
 		}
 	}
 	t.problems = next
-	seen := map[string]int64{}
-	for _, a := range t.open(book) {
-		at, known := t.seenNs[a.ID]
-		if !known || slices.ContainsFunc(a.Causes, func(key string) bool { return next[key] != nil }) {
-			at = o.NowNs
-		}
-		seen[a.ID] = at
-	}
-	t.seenNs = seen
+	t.findObjects()
+	t.compare(o, book)
 }
 
-// open returns the open alerts about the tracker's problems.
-func (t *tracker) open(book *Book) (out []*Alert) {
+// findObjects lets one problem stand for each object.
+func (t *tracker) findObjects() {
+	t.objects = map[string]*object{}
+	for _, key := range slices.Sorted(maps.Keys(t.problems)) {
+		k := t.problems[key]
+		x := t.objects[k.object]
+		if x == nil {
+			x = &object{tracked: k}
+			t.objects[k.object] = x
+		}
+		if (k.due() && !x.due()) || (k.due() == x.due() && k.rank > x.rank) {
+			x.tracked = k
+		}
+		x.worst = max(x.worst, k.rank)
+	}
+	for key, root := range report.Roots(t.report(func(*object) bool { return true })) {
+		t.objects[t.problems[key].object].root = t.problems[root].object
+	}
+}
+
+// report returns the problems that stand for some objects, the worst first.
+func (t *tracker) report(wanted func(*object) bool) (out []report.Problem) {
+	for _, x := range slices.SortedFunc(maps.Values(t.objects), func(a, b *object) int {
+		return cmp.Or(cmp.Compare(b.rank, a.rank), cmp.Compare(len(a.Key), len(b.Key)), cmp.Compare(a.Key, b.Key))
+	}) {
+		if !wanted(x) {
+			continue
+		}
+		p := x.Problem
+		p.Cause = ""
+		if cause := t.problems[x.Cause]; cause != nil && cause.object != x.object {
+			p.Cause = t.objects[cause.object].Key
+		}
+		out = append(out, p)
+	}
+	return out
+}
+
+// compare notes whether what each open alert says is still so.
+func (t *tracker) compare(o *Observation, book *Book) {
+	// Of all volumes, because a further failure may have become the cause of the alert's volumes.
+	risk := t.risk(func(*object) bool { return true })
+	open := map[string]*openAlert{}
+	for _, a := range t.alerts(book) {
+		times := cmp.Or(t.open[a.ID], &openAlert{o.NowNs, o.NowNs})
+		if a.Ranks == nil {
+			t.adopt(a)
+		}
+		asBad := risk >= a.RiskRank
+		for _, key := range a.Causes {
+			name := report.ObjectOf(key)
+			x, hidden := t.objects[name], t.node == 0 && o.Status.Hides(name)
+			if x != nil || hidden {
+				times.seenNs = o.NowNs
+			}
+			asBad = asBad && (hidden || (x != nil && x.worst >= a.Ranks[name]))
+		}
+		if asBad || !o.serving() {
+			times.trueNs = o.NowNs
+		}
+		open[a.ID] = times
+	}
+	t.open = open
+}
+
+// adopt gives ranks to an alert from a node of the previous release, once its causes are in sight.
+func (t *tracker) adopt(a *Alert) {
+	ranks := map[string]report.Rank{}
+	for _, key := range a.Causes {
+		if x := t.objects[report.ObjectOf(key)]; x != nil {
+			ranks[x.object] = x.rank
+		}
+	}
+	if len(ranks) > 0 {
+		a.Ranks = ranks
+		a.RiskRank = t.risk(func(x *object) bool { return a.follows(x) })
+	}
+}
+
+// risk returns the worst rank among some volumes that are degraded or not served.
+func (t *tracker) risk(wanted func(*object) bool) (worst report.Rank) {
+	for name, x := range t.objects {
+		if x.rank > worst && wanted(x) && report.IsVolumeHealth(name) {
+			worst = x.rank
+		}
+	}
+	return worst
+}
+
+// about reports whether an object is one of the alert's causes.
+func (a *Alert) about(x *object) bool { return a.Ranks[x.object] != 0 }
+
+// follows reports whether an object's problem is an effect of the alert's causes.
+func (a *Alert) follows(x *object) bool { return !a.about(x) && a.Ranks[x.root] != 0 }
+
+// alerts returns the open alerts about the tracker's problems.
+func (t *tracker) alerts(book *Book) (out []*Alert) {
 	for _, a := range book.Alerts {
 		if a.Open() && a.Node == t.node {
 			out = append(out, a)
@@ -81,46 +194,39 @@ func (t *tracker) open(book *Book) (out []*Alert) {
 	return out
 }
 
-// accountedFor reports whether an open alert is about a problem, or about what it has led to.
-func (t *tracker) accountedFor(key string, book *Book) bool {
-	return slices.ContainsFunc(t.open(book), func(a *Alert) bool {
+// accountedFor reports whether an open alert has reported a problem, or what it has led to.
+func (t *tracker) accountedFor(k *tracked, book *Book) bool {
+	return slices.ContainsFunc(t.alerts(book), func(a *Alert) bool {
 		main := t.problems[a.Key]
-		return slices.Contains(a.Causes, key) || (main != nil && main.Cause == key && a.Key != key+recurringSuffix)
+		return a.Ranks[k.object] >= k.rank || (main != nil && main.Cause == k.Key)
 	})
 }
 
-// news returns the problems to report now, sorted by key: those that are due, with their causes
-// and effects. An effect that comes later is reported only if it is urgent, or outlasts its cause.
-func (t *tracker) news(nowNs int64, book *Book) (out []report.Problem) {
-	cause, urgent := map[string]bool{}, map[string]bool{}
-	for _, a := range t.open(book) {
-		for _, key := range a.Causes {
-			cause[key] = true
-		}
-		for _, key := range a.Urgent {
-			urgent[key] = true
+// worsened reports whether an alert's causes, or their effects, are worse than it has said.
+func (t *tracker) worsened(a *Alert) bool {
+	for _, x := range t.objects {
+		switch {
+		case a.about(x) && x.due() && x.rank > a.Ranks[x.object]:
+			return true
+		case a.follows(x) && x.due() && !slices.Contains(a.Urgent, x.Key):
+			return true
 		}
 	}
-	var untold []report.Problem
-	due := map[string]bool{}
-	for _, key := range slices.Sorted(maps.Keys(t.problems)) {
-		k := t.problems[key]
-		told := cause[key]
-		if k.Urgent {
-			told = urgent[key]
-		}
-		if told || k.Quiet != "" {
-			continue
-		}
-		untold = append(untold, k.Problem)
-		due[key] = (k.Urgent || !k.explained) && nowNs-k.dueNs >= max(settleNs, k.PatienceNs)
+	return t.risk(func(x *object) bool { return x.lasted && a.follows(x) }) > a.RiskRank
+}
+
+// news returns the problems that are due and that no open alert covers, with their causes and
+// effects.
+func (t *tracker) news(book *Book) []report.Problem {
+	open := t.alerts(book)
+	untold, dueRoots := map[string]bool{}, map[string]bool{}
+	for name, x := range t.objects {
+		untold[name] = x.Quiet == "" && !slices.ContainsFunc(open, func(a *Alert) bool {
+			return a.about(x) || a.follows(x) || (x.Urgent && x.rank <= a.RiskRank && slices.Contains(a.Urgent, x.Key))
+		})
+		dueRoots[x.root] = dueRoots[x.root] || (untold[name] && x.due())
 	}
-	roots := report.Roots(untold)
-	dueRoots := map[string]bool{}
-	for key, root := range roots {
-		dueRoots[root] = dueRoots[root] || due[key]
-	}
-	return slices.DeleteFunc(untold, func(p report.Problem) bool { return !dueRoots[roots[p.Key]] })
+	return t.report(func(x *object) bool { return untold[x.object] && dueRoots[x.root] })
 }
 
 // plannedStop reports whether a node has recently been stopped on purpose.

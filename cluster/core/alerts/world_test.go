@@ -1,6 +1,7 @@
 package alerts
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"slices"
@@ -23,6 +24,7 @@ type world struct {
 	problems, notices []report.Problem // besides those that follow from the nodes
 	broken            bool             // the receiver fails
 	rejected          string           // it refuses messages with this key
+	closed            Channel          // it alone fails
 	received          []string         // "begin node-3"
 	heartbeats        int
 	siteOff           bool
@@ -134,19 +136,24 @@ func (w *world) step(n *node) {
 		}
 		switch {
 		case x == nil:
-		case w.broken || n.offline || n.cut || (x.Key != "" && x.Key == w.rejected):
+		case w.broken || c == w.closed || n.offline || n.cut || (x.Key != "" && x.Key == w.rejected):
 			m.Done(c, x, "refused")
 		case c == Heartbeat:
 			w.heartbeats++
 			m.Done(c, x, "")
 		default:
-			w.received = append(w.received, fmt.Sprint(x.Event, " ", x.Key))
+			w.received = append(w.received, label(x))
 			m.Done(c, x, "")
 		}
 	}
 	if n.shared != m.Changes() {
 		w.exchange(n)
 	}
+}
+
+// label describes a message as in "begin node-3" or "worse disk-1".
+func label(x *Message) string {
+	return fmt.Sprint(cmp.Or(string(x.Change), string(x.Event)), " ", x.Key)
 }
 
 func (w *world) exchange(n *node) {

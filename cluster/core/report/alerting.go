@@ -41,6 +41,12 @@ type Alerting struct {
 	Quiet      Quiet `json:"quiet,omitempty"`
 	PatienceNs int64 `json:"-"` // it alerts only after this long
 	Planned    bool  `json:"-"` // a node was stopped on purpose, which has many passing effects
+	Unlisted   bool  `json:"-"` // the text of its cause already covers it
+
+	// These determine its Rank, with its key and its urgency.
+	Stage    Rank `json:"-"`
+	Notice   bool `json:"-"` // it leaves the cluster HEALTHY
+	Flapping bool `json:"-"` // its object works now, but keeps failing
 }
 
 // notice is like add, but reports a failure that leaves the cluster HEALTHY.
@@ -70,9 +76,23 @@ func (p *Problem) after(ns int64) *Problem {
 	return p
 }
 
-// Failures returns the notices that are not quiet.
-func Failures(notices []Problem) []Problem {
-	return matching(notices, func(p Problem) bool { return p.Quiet == "" })
+// Failures returns the notices that are not quiet, each followed by those that were merged into it.
+func Failures(notices []Problem) (out []Problem) {
+	for _, p := range notices {
+		if p.Quiet != "" {
+			continue
+		}
+		p.Notice = true
+		out = append(out, p)
+		if p.merged == nil {
+			continue
+		}
+		for _, other := range *p.merged {
+			other.Cause, other.Notice, other.Unlisted = p.Key, true, true
+			out = append(out, other)
+		}
+	}
+	return out
 }
 
 // Alerts returns what alerts and events are made from: the failures among the notices, and all

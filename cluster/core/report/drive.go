@@ -16,6 +16,7 @@ type SmartStatus struct {
 	Health      string `json:"health"`                 // passed, failing or unknown
 	WearPercent *int   `json:"wear_percent,omitempty"` // of an SSD's rated endurance; may exceed 100
 	Error       string `json:"error,omitempty"`        // why the last query failed
+	Lost        bool   `json:"-"`                      // as in wire.Smart
 	TooHot      bool   `json:"too_hot,omitempty"`
 
 	Defects    map[string]uint64 `json:"defects,omitempty"` // see wire.Smart
@@ -38,7 +39,7 @@ func (d *DiskStatus) describeDrive(row *membership.Disk, note *wire.DiskNote) {
 		hardware = cmp.Or(note.Hardware, hardware)
 		d.WriteLatencyUs, d.Stalls = cmp.Or(note.NowUs, note.UsualUs), note.Stalls
 		if s := note.Smart; s != nil {
-			d.Smart = &SmartStatus{Health: s.Health(), WearPercent: s.WearPercent, Error: s.Err,
+			d.Smart = &SmartStatus{Health: s.Health(), WearPercent: s.WearPercent, Error: s.Err, Lost: s.Lost,
 				TooHot: s.TooHot, Defects: s.Defects, NewDefects: s.NewDefects}
 		}
 	}
@@ -73,6 +74,9 @@ func (d *DiskStatus) smartProblem(s *Status) {
 	if d.PredictsFailure() {
 		s.add(DiskKey(d.ID)+"-smart", do, "disk %d (%s) predicts its own failure in its SMART health check",
 			d.ID, d.location())
+	} else if d.Smart.Lost { // many drives never answer, so only a change is a sign of failure
+		s.notice(DiskKey(d.ID)+"-unmonitored", "check the disk and its cable: smartctl -a, journalctl -k",
+			"disk %d (%s) no longer answers SMART queries: %s", d.ID, d.location(), d.Smart.Error).after(RebootNs)
 	} else if n := d.Smart.NewDefects; n > 0 {
 		s.notice(DiskKey(d.ID)+"-defects", do, "disk %d (%s) has %s in its SMART data, and now counts %s",
 			d.ID, d.location(), count(n, "new defect"), cmp.Or(d.Smart.DefectsText(), "none"))

@@ -43,7 +43,9 @@ func Findings(problems []Problem) []Finding {
 			f.Keys = append(f.Keys, p.Key)
 			f.Urgent = f.Urgent || p.Urgent
 		}
-		effects[i] = slices.DeleteFunc(effects[i], func(p Problem) bool { return strings.HasPrefix(p.Key, localDisk) })
+		effects[i] = slices.DeleteFunc(effects[i], func(p Problem) bool {
+			return p.Unlisted || strings.HasPrefix(p.Key, localDisk)
+		})
 		for _, alike := range groupAlike(effects[i]) {
 			f.Effects = append(f.Effects, merge(alike))
 		}
@@ -142,6 +144,7 @@ func merge(all []Problem) Problem {
 		return out
 	}
 	out.What = fmt.Sprintf("%d %s: %s", len(names), out.Kind, listVolumes(subjects, names)) + slowestReplay(all)
+	out.headline = ""
 	if len(around(&out)) > 1 {
 		out.Do = "for each, as for " + out.Of + ": " + out.Do
 	}

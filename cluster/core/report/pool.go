@@ -140,8 +140,7 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 }
 
 // poolProblems reports the volumes that are running out of space. The early stages are notes, one
-// for all volumes, which share the space. Each later one has a key of its own, so that each is a
-// notification.
+// for all volumes, which share the space. The later ones are problems of each volume.
 func (s *Status) poolProblems() {
 	var much, soon []Problem
 	advice := map[*Capacity]string{s.Capacity: s.Capacity.holderAdvice()}
@@ -220,7 +219,7 @@ func (s *Status) alertOnce(all []Problem) {
 	if len(others) > 0 {
 		what += "; likewise " + listVolumes(others, namesByAddress(s.Volumes))
 	}
-	s.notice(all[0].Key, all[0].Do, "%s", what)
+	s.notice(all[0].Key, all[0].Do, "%s", what).merged = new(all[1:])
 }
 
 // relief says what becomes of scheduled snapshots when the space is used up.

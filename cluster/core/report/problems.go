@@ -28,6 +28,9 @@ type Problem struct {
 	fallback string // the end of Do, which still applies if the problem is listed under its cause
 
 	firstRemedy string // Do without the fallback
+
+	headline, risk string     // see brief.go
+	merged         *[]Problem // other notices that this one stands for
 }
 
 // problems lists what is wrong and what to do, by topic: each has a file problems_*.go. Causes come

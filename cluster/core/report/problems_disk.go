@@ -175,28 +175,34 @@ func (s *Status) orphanHolder(v raid.VolumeID, disks []raid.DiskID) raid.DiskID 
 
 // diskProblem reports what is wrong with a disk. x is the note of its node, nil if there is none.
 func (w *View) diskProblem(s *Status, d *DiskStatus, x *wire.DiskNote, unused bool) {
-	key := DiskKey(d.ID)
+	leftOut := x != nil && x.LeftOut && x.Err == "" && d.State != "detached"
+	if x != nil && x.OthersUs > 0 && (d.State == "ok" || leftOut) {
+		s.slowProblem(DiskKey(d.ID), d, x)
+		return
+	}
+	var do, why string
 	switch {
-	case d.State != "detached" && x != nil && x.OthersUs > 0:
-		s.slowProblem(key, d, x)
 	case (d.State == "missing" || d.State == "failed") && x != nil && x.Err != "":
-		do := x.Do
+		do, why = x.Do, ": "+x.Err
 		if d.Node != s.Self { // its commands are for the machine that has the disk
 			do = "on node " + d.NodeName + ": " + do
 		}
-		s.add(key, do, "disk %d (%s) %s: %s", d.ID, d.location(), stateText(d.State), x.Err)
 	case d.State == "missing", d.State == "failed":
-		s.add(key, fmt.Sprintf("connect it again; if it is in another machine now, or has another name, run there: "+
-			"clade disk attach %d PATH; if it is lost, %s", d.ID, w.lossAdvice(d, unused)),
-			"disk %d (%s) %s", d.ID, d.location(), stateText(d.State))
+		do = fmt.Sprintf("connect it again; if it is in another machine now, or has another name, run there: "+
+			"clade disk attach %d PATH; if it is lost, %s", d.ID, w.lossAdvice(d, unused))
 	case d.State == "detached" && unused:
-		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is "+
-			"gone permanently: clade disk remove %d", d.ID, d.ID),
-			"disk %d (%s) is detached", d.ID, d.location())
+		do = fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; if it is "+
+			"gone permanently: clade disk remove %d", d.ID, d.ID)
 	case d.State == "detached":
-		s.add(key, fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; "+
-			"to replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID),
-			"disk %d (%s) is detached", d.ID, d.location())
+		do = fmt.Sprintf("to use it again, on the machine that has it now: clade disk attach %d; "+
+			"to replace it with an empty disk: clade disk replace %d PATH", d.ID, d.ID)
+	default:
+		return
+	}
+	p := s.add(DiskKey(d.ID), do, "disk %d (%s) %s%s", d.ID, d.location(), stateText(d.State), why).
+		stage(stageUnusable).briefly(fmt.Sprintf("disk %d (%s) %s", d.ID, d.Place(), stateText(d.State)))
+	if unused {
+		p.risking("no volume has data on it")
 	}
 }
 
@@ -288,11 +294,12 @@ func (s *Status) slowProblem(key string, d *DiskStatus, x *wire.DiskNote) {
 	exchange := "to replace it: " + s.replaceText(d)
 	if x.LeftOut {
 		s.add(key, "volumes use it again when it keeps up with the others; "+exchange, "%s. Volumes do not use it now",
-			what)
+			what).stage(stageSlow)
 		return
 	}
 	s.add(key, "check the disk (smartctl -a shows its errors); "+exchange,
-		"%s. Volumes that need it to tolerate another failure still wait for it, unless it stalls their writes", what)
+		"%s. Volumes that need it to tolerate another failure still wait for it, unless it stalls their writes",
+		what).stage(stageSlow)
 }
 
 func micros(us uint32) string {

@@ -36,7 +36,7 @@ func (s *Status) stallProblem(d *DiskStatus, x *wire.DiskNote) {
 	switch {
 	case x.Stalled && x.OthersUs == 0 && s.isStale(d.ID): // slowProblem reports a lasting stall
 		s.add(DiskKey(d.ID), "volumes take it back once it has been fast for 5 to 10 s; "+check,
-			"%s. Volumes have dropped it because of the last stall", what)
+			"%s. Volumes have dropped it because of the last stall", what).stage(stageSlow)
 	case x.Stalls < stallsToReplace:
 		s.inform(DiskKey(d.ID)+"-stalled", check, "%s", what)
 	}
@@ -102,7 +102,7 @@ func (w *View) linkHoldNotices(out *Status) {
 		say(nodeKey(x)+"-link-hold", do, "a SAN link of node %s %s. The node gets no volumes back, except in a "+
 			"failover, until the link has worked for another %s", x.Name, failed, left).
 			among("nodes get no volumes back yet, except in a failover, because their SAN links have failed",
-				fmt.Sprintf("%s (%s, %s left)", x.Name, count(uint64(hold.Failures), "failure"), left))
+				fmt.Sprintf("%s (%s, %s left)", x.Name, count(uint64(hold.Failures), "failure"), left)).Flapping = true
 	}
 }
 

@@ -34,7 +34,9 @@ func (w *View) nodeProblems(out *Status) {
 	out.addressProblems()
 	refused := w.Refused != nil
 	for i := range out.Nodes {
-		switch x := &out.Nodes[i]; {
+		x := &out.Nodes[i]
+		before := len(out.Problems)
+		switch {
 		case x.State == "up":
 		case w.replaced(x):
 			out.add(nodeKey(x), "nothing: it is removed as soon as its successor runs and votes",
@@ -42,6 +44,10 @@ func (w *View) nodeProblems(out *Status) {
 		case x.ID != out.Self && moved:
 			out.add(nodeKey(x), "start it, unless it runs at another address", "node %s does not answer at %s", x.Name,
 				x.Addr)
+		case x.ID != out.Self && w.heardOnSAN(x):
+			out.add(nodeKey(x), clusterNetworkAdvice, "node %s is cut off from the cluster network; it still runs, "+
+				"and is heard on the SAN", x.Name).among("nodes are cut off from the cluster network", x.Name).
+				briefly("node " + x.Name + " is cut off from the cluster network").stage(stageCutOff)
 		case x.ID != out.Self && x.State == "booting":
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers",
 				"node %s runs, but is not admitted to the cluster yet", x.Name)
@@ -50,7 +56,11 @@ func (w *View) nodeProblems(out *Status) {
 				among("empty nodes are down", x.Name).
 				OrIf("it is lost permanently: " + refusal.Command("node", "remove", x.Name))
 		case x.ID != out.Self && out.Leader != 0:
-			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, x.State).among("nodes are down", x.Name).
+			state := x.State
+			if x.Draining && !w.State.Node(x.ID).DrainedToStop() {
+				state += ", and was drained for maintenance"
+			}
+			out.add(nodeKey(x), out.startAdvice(x), "node %s is %s", x.Name, state).among("nodes are down", x.Name).
 				OrIf("it is running, check its cluster network",
 					"it is lost permanently, "+out.replacementAdvice(x))
 		case x.ID != out.Self:
@@ -58,6 +68,9 @@ func (w *View) nodeProblems(out *Status) {
 		case !refused: // this node itself: it runs, since it answers
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers", "node %s is %s",
 				x.Name, x.State)
+		}
+		if len(out.Problems) > before && out.Problems[before].Stage == 0 {
+			out.Problems[before].stage(stageUnusable)
 		}
 	}
 }
@@ -103,10 +116,19 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 	if moved {
 		start = "check that this node reaches the others"
 	}
-	out.add("quorum", start+". A majority of the voters must be up; "+
-		"until then no volume is served, and hosts keep trying",
-		"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent().
-		OrIf("the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
+	const meanwhile = "until then no volume is served, and hosts keep trying"
+	if running := w.cutOffNodes(out); len(running) > 0 && !moved {
+		out.add("quorum", clusterNetworkAdvice+"; "+meanwhile, "no quorum: the cluster network has failed; "+
+			"%d of %d nodes can be heard there, but the SAN also carries frames from %s", there, len(out.Nodes),
+			nodeNames(running)).urgent().briefly("no quorum: the cluster network has failed")
+	} else {
+		p := out.add("quorum", start+". A majority of the voters must be up; "+meanwhile,
+			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
+		if len(running) == 0 {
+			p.OrIf("they are running, check the cluster network",
+				"the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
+		}
+	}
 	if moved {
 		out.add("moved", "if the other nodes have new addresses, too, "+
 			"add these to config.toml of each node, then restart it: "+peersLine(out),

@@ -117,6 +117,9 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 	default:
 		return
 	}
+	if r.State == api.ReplicationStopped || r.State == api.ReplicationNeedsResync { // worse than lag
+		p.stage(1)
+	}
 	if peer := s.Peer(r.Peer); peer != nil && peer.State == api.PeerSuspended {
 		p.Cause = peerKey(r.Peer)
 	}

@@ -49,7 +49,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		}
 		s.add(key, do,
 			"volume %s (%s) has LOST its data together with %s", v.Address, v.Name,
-			v.GivenUp.Text()).urgent().among("volumes have LOST their data", v.Address)
+			v.GivenUp.Text()).urgent().stage(1).among("volumes have LOST their data", v.Address)
 	case "down":
 		downProblem(s, v)
 	case "suspended":
@@ -97,7 +97,8 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 		if v.Tolerates > 0 {
 			kind = "volumes are degraded, and tolerate only " + count(uint64(v.Tolerates), "more disk failure")
 		}
-		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).after(patienceNs).among(kind, v.Address)
+		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).after(patienceNs).among(kind, v.Address).
+			stage(Rank(max(9-v.Tolerates, 0))).briefly("volume " + v.Title() + " " + redundancyLeft(v))
 	}
 }
 

@@ -24,15 +24,16 @@ func (n *Notifier) runCommand(ctx context.Context, x *alerts.Message) error {
 	if event == alerts.Reminder { // scripts know only begin and end
 		event, reminder = alerts.Begin, "1"
 	}
-	what := x.What
+	what := summary(x)
 	if x.Origin != n.opt.Node {
-		what = reported(x)
+		what = reported(x, what)
 	}
 	cmd := exec.CommandContext(ctx, "/bin/sh", "-c", n.opt.Command)
 	cmd.WaitDelay = time.Second // do not wait for a child that keeps the output open
 	cmd.Env = append(os.Environ(), "CLADE_EVENT="+string(event), "CLADE_REMINDER="+reminder,
 		"CLADE_CLUSTER="+x.Cluster, "CLADE_NODE="+n.opt.Node, "CLADE_KEY="+x.Key, "CLADE_PROBLEM="+what,
-		"CLADE_DO="+x.Do, "CLADE_SECONDS="+strconv.FormatInt(x.LastedSec, 10))
+		"CLADE_DETAILS="+x.What, "CLADE_CHANGE="+string(x.Change), "CLADE_DO="+x.Do,
+		"CLADE_SECONDS="+strconv.FormatInt(x.LastedSec, 10))
 	var out bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &out
 	err := cmd.Run()

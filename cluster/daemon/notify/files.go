@@ -37,7 +37,7 @@ func (f *files) load() (book alerts.Book, stamp alerts.Stamp) {
 }
 
 func (f *files) storeBook(book *alerts.Book, changes uint64) {
-	if changes == f.changes || len(book.Alerts)+len(book.Nodes) == 0 {
+	if changes == f.changes || (len(book.Alerts)+len(book.Nodes) == 0 && book.Mute.Version == 0) {
 		return
 	}
 	if f.succeeds(datadir.WriteJSON(filepath.Join(f.dir, datadir.AlertsFile), book)) {

@@ -7,7 +7,10 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"net/netip"
+	"os"
 	"strconv"
+	"strings"
 
 	"github.com/wneessen/go-mail"
 
@@ -15,13 +18,14 @@ import (
 	"clade/membership"
 )
 
-// sendMail never falls back to a connection without encryption, or to an unverified certificate.
-func sendMail(ctx context.Context, t *membership.MailTarget, password string, x *alerts.Message) error {
+// sendMail sends to one recipient. It never falls back to a connection without encryption, or to an
+// unverified certificate.
+func sendMail(ctx context.Context, t *membership.MailTarget, password, to string, x *alerts.Message) error {
 	m := mail.NewMsg()
-	if err := errors.Join(m.From(t.From), m.To(t.To...)); err != nil {
+	if err := errors.Join(m.From(t.From), m.To(to)); err != nil {
 		return err
 	}
-	m.Subject(fmt.Sprintf("%s: %.100s", title(x), oneLine(reported(x))))
+	m.Subject(fmt.Sprintf("%s: %.100s", title(x), oneLine(reported(x, summary(x)))))
 	m.SetGenHeader("Auto-Submitted", "auto-generated") // no vacation replies
 	m.SetBodyString(mail.TypeTextPlain, body(x)+"\n")
 
@@ -35,8 +39,22 @@ func sendMail(ctx context.Context, t *membership.MailTarget, password string, x 
 		config.RootCAs = x509.NewCertPool()
 		config.RootCAs.AppendCertsFromPEM([]byte(t.CACert))
 	}
-	options := []mail.Option{mail.WithPort(port), mail.WithTLSConfig(config), mail.WithTimeout(sendTimeout),
-		mail.WithoutRset(), mail.WithDialContextFunc(mailDialer(ctx, t, config))}
+	// The greeting may need the connection's address. Besides, the library would leave its own
+	// connection open after a failed login, and does not notice a cancellation.
+	conn, err := (&net.Dialer{Timeout: sendTimeout}).DialContext(ctx, "tcp", t.Server)
+	if err != nil {
+		return err
+	}
+	context.AfterFunc(ctx, func() { _ = conn.Close() })
+	dial := func(context.Context, string, string) (net.Conn, error) {
+		if t.TLS == "tls" {
+			return tls.Client(conn, config), nil
+		}
+		return conn, nil
+	}
+	hostname, _ := os.Hostname()
+	options := []mail.Option{mail.WithPort(port), mail.WithTLSConfig(config), mail.WithTimeout(mailTimeout),
+		mail.WithoutRset(), mail.WithDialContextFunc(dial), mail.WithHELO(greeting(hostname, conn.LocalAddr()))}
 	if t.TLS == "tls" || t.TLS == "none" { // these need no STARTTLS
 		options = append(options, mail.WithTLSPolicy(mail.NoTLS))
 	}
@@ -56,18 +74,16 @@ func sendMail(ctx context.Context, t *membership.MailTarget, password string, x 
 	return nil
 }
 
-// mailDialer closes its connection when the attempt ends. The library would leave it open after a
-// failed login, and does not notice a cancellation.
-func mailDialer(attempt context.Context, t *membership.MailTarget, config *tls.Config) mail.DialContextFunc {
-	return func(ctx context.Context, network, _ string) (net.Conn, error) {
-		conn, err := new(net.Dialer).DialContext(ctx, network, t.Server)
-		if err != nil {
-			return nil, err
-		}
-		context.AfterFunc(attempt, func() { _ = conn.Close() })
-		if t.TLS == "tls" {
-			return tls.Client(conn, config), nil
-		}
-		return conn, nil
+// greeting returns the name for EHLO. RFC 5321 demands a fully qualified name or an address
+// literal, and strict servers refuse a bare host name.
+func greeting(hostname string, local net.Addr) string {
+	if strings.Contains(strings.Trim(hostname, "."), ".") && net.ParseIP(hostname) == nil {
+		return hostname
 	}
+	at, _ := netip.ParseAddrPort(local.String())
+	address := at.Addr().Unmap().WithZone("")
+	if address.Is6() {
+		return "[IPv6:" + address.String() + "]"
+	}
+	return "[" + address.String() + "]"
 }

@@ -53,8 +53,8 @@ func startSMTP(t *testing.T, mode string) (*membership.AlertTargets, string) {
 		t.Fatal(server.Wait(), errs.String())
 	}
 	return &membership.AlertTargets{Secrets: membership.AlertSecrets{MailPassword: "s3cret pw"},
-		Mail: membership.MailTarget{To: []string{"ops@example.org"}, From: "clade@example.org", Server: address,
-			TLS: mode, User: "clade", CACert: string(certificate)}}, dir + "/mail/new/*"
+		Mail: membership.MailTarget{To: []string{"other@example.org", "ops@example.org"}, From: "clade@example.org",
+			Server: address, TLS: mode, User: "clade", CACert: string(certificate)}}, dir + "/mail/new/*"
 }
 
 func TestMailReachesARealServer(t *testing.T) {
@@ -65,12 +65,12 @@ func TestMailReachesARealServer(t *testing.T) {
 			wrongPassword, unknownCA := *good, *good
 			wrongPassword.Secrets.MailPassword, unknownCA.Mail.CACert = "s3cret wrong", ""
 			for targets, want := range map[*membership.AlertTargets]string{&wrongPassword: "535", &unknownCA: "x509"} {
-				got := testNotifier("").send(t.Context(), alerts.Mail, targets, hostile)
+				got := testNotifier("").send(t.Context(), alerts.MailTo("ops@example.org"), targets, hostile)
 				if !strings.Contains(got, want) || strings.Contains(got, "s3cret") {
 					t.Errorf("the failure should mention %s: %q", want, got)
 				}
 			}
-			failure := testNotifier("").send(t.Context(), alerts.Mail, good, hostile)
+			failure := testNotifier("").send(t.Context(), alerts.MailTo("ops@example.org"), good, hostile)
 			received, _ := filepath.Glob(inbox)
 			if failure != "" || len(received) != 1 {
 				t.Fatalf("%d mails: %s", len(received), failure)
@@ -93,8 +93,21 @@ func TestMailNeverFallsBackToPlainText(t *testing.T) {
 	t.Parallel()
 	targets, inbox := startSMTP(t, "none")
 	targets.Mail.TLS = "starttls"
-	failure := testNotifier("").send(t.Context(), alerts.Mail, targets, hostile)
+	failure := testNotifier("").send(t.Context(), alerts.MailTo("ops@example.org"), targets, hostile)
 	if received, _ := filepath.Glob(inbox); !strings.Contains(failure, "STARTTLS") || len(received) > 0 {
 		t.Errorf("%d mails: %q", len(received), failure)
+	}
+}
+
+func TestTheGreetingIsAFullNameOrAnAddress(t *testing.T) {
+	for _, c := range []struct{ hostname, local, want string }{
+		{"n1.example.org", "10.0.0.1", "n1.example.org"},
+		{"n1", "10.0.0.1", "[10.0.0.1]"},
+		{"n1.", "fe80::1", "[IPv6:fe80::1]"},
+		{"10.0.0.2", "10.0.0.1", "[10.0.0.1]"},
+	} {
+		if got := greeting(c.hostname, &net.TCPAddr{IP: net.ParseIP(c.local), Port: 1}); got != c.want {
+			t.Errorf("%s at %s greets with %s", c.hostname, c.local, got)
+		}
 	}
 }

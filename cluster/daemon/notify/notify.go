@@ -7,6 +7,7 @@
 package notify
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"log/slog"
@@ -25,8 +26,11 @@ import (
 
 const (
 	stepEvery = time.Second
-	// sendTimeout limits one attempt to reach a webhook or a mail server.
+	// sendTimeout limits one attempt to call a webhook, or to connect to a mail server.
 	sendTimeout = 20 * time.Second
+	// mailTimeout lets a server scan a mail before it confirms; giving up earlier would send copies.
+	// It is shorter than the time after which another node takes over.
+	mailTimeout = 80 * time.Second
 )
 
 // Look is what the node knows of its cluster.
@@ -117,14 +121,17 @@ func (n *Notifier) step(ctx context.Context, look *Look, tasks *sync.WaitGroup) 
 
 // channels returns those that this node can use.
 func (n *Notifier) channels(t *membership.AlertTargets) (out []alerts.Channel) {
-	exists := map[alerts.Channel]bool{alerts.Webhook: t.Secrets.Webhook != "", alerts.Mail: len(t.Mail.To) > 0,
+	exists := map[alerts.Channel]bool{alerts.Webhook: t.Secrets.Webhook != "",
 		alerts.Command: n.opt.Command != "", alerts.Heartbeat: t.Secrets.Heartbeat != ""}
 	for _, c := range alerts.Channels {
 		if exists[c] {
 			out = append(out, c)
 		}
 	}
-	return out
+	for _, address := range t.Mail.To {
+		out = append(out, alerts.MailTo(address))
+	}
+	return slices.Compact(slices.Sorted(slices.Values(out)))
 }
 
 // deliver sends the next message of a channel. It consults the other nodes before, because one may
@@ -156,30 +163,32 @@ func (n *Notifier) deliver(ctx context.Context, c alerts.Channel) {
 
 // send makes one attempt, and returns why it has failed, without secrets, or "".
 func (n *Notifier) send(ctx context.Context, c alerts.Channel, t *membership.AlertTargets, x *alerts.Message) string {
-	timeout := sendTimeout
-	if c == alerts.Command {
-		timeout = commandTimeout
-	}
-	ctx, cancel := context.WithTimeout(ctx, timeout)
+	kind, address := c.Split()
+	timeouts := map[alerts.Channel]time.Duration{alerts.Command: commandTimeout, alerts.Mail: mailTimeout}
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(timeouts[kind], sendTimeout))
 	defer cancel()
 	var err error
-	switch c {
+	switch kind {
 	case alerts.Webhook:
 		err = postWebhook(ctx, t.Secrets.Webhook, x)
 	case alerts.Heartbeat:
 		err = callHeartbeat(ctx, t.Secrets.Heartbeat)
 	case alerts.Mail:
-		err = sendMail(ctx, &t.Mail, t.Secrets.MailPassword, x)
+		err = sendMail(ctx, &t.Mail, t.Secrets.MailPassword, address, x)
 	case alerts.Command:
 		err = n.runCommand(ctx, x)
 	}
 	if err == nil {
 		return ""
 	}
+	failure := withoutSecrets(err.Error(), &t.Secrets)
 	if ctx.Err() != nil {
-		return "no answer in time"
+		failure = "no answer in time"
 	}
-	return withoutSecrets(err.Error(), &t.Secrets)
+	if address != "" {
+		return "to " + address + ": " + failure
+	}
+	return failure
 }
 
 // withoutSecrets cleans a text from a server, which may repeat what it was sent.
@@ -214,6 +223,13 @@ func (n *Notifier) Delivery(c alerts.Channel) alerts.Delivery {
 	return n.machine.Delivery(c)
 }
 
+// MutedUntilMs returns when the present mute ends, or 0 if there is none.
+func (n *Notifier) MutedUntilMs() int64 {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.machine.MutedUntilMs()
+}
+
 // Book returns the recent alerts.
 func (n *Notifier) Book() alerts.Book {
 	n.mu.Lock()
@@ -221,7 +237,7 @@ func (n *Notifier) Book() alerts.Book {
 	return n.machine.Book()
 }
 
-// Failures returns what the status should say about failing targets.
+// Failures returns what the status should say about a mute and about failing targets.
 func (n *Notifier) Failures() (problems, notices []report.Problem) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -38,7 +38,7 @@ type peer struct {
 
 // stalePeers returns the nodes that lack some changes, and marks them busy. The caller holds mu.
 func (n *Notifier) stalePeers() (out []raid.NodeID) {
-	if !n.now.Reachable() && len(n.now.Channels) == 0 {
+	if !n.now.Reachable() && len(n.now.Channels) == 0 && n.machine.MutedUntilMs() == 0 {
 		return nil
 	}
 	for _, id := range n.now.Peers() {
@@ -144,6 +144,28 @@ func (n *Notifier) Answer(ctx context.Context, text json.RawMessage) (reply json
 	return reply, true, err
 }
 
+// Mute silences alerts for a time, or ends a mute if that is 0. It returns when the running nodes
+// know, or have failed to answer; the others learn it when they are back.
+func (n *Notifier) Mute(ctx context.Context, length time.Duration) error {
+	for !n.started() {
+		if !poll.Sleep(ctx, stepEvery/10) {
+			return ctx.Err()
+		}
+	}
+	n.exchangeWithAll(ctx) // the new mute must supersede one that only another node knows
+	n.mu.Lock()
+	n.machine.Mute(length)
+	n.mu.Unlock()
+	n.exchangeWithAll(ctx)
+	return nil
+}
+
+func (n *Notifier) started() bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.now != nil
+}
+
 // Test sends a test message through each channel: from the node that would send an alert, or from
 // all nodes.
 func (n *Notifier) Test(ctx context.Context, allNodes bool) ([]api.AlertTest, error) {
@@ -198,11 +220,25 @@ func (n *Notifier) testHere(ctx context.Context, q request) []api.AlertTest {
 	for err == nil && targets.Version < q.Version && poll.Sleep(ctx, stepEvery/10) { // this node lags
 		targets, err = n.opt.Targets(ctx)
 	}
-	out := make([]api.AlertTest, len(q.Test))
+	usable := n.channels(&targets)
+	var channels []alerts.Channel
+	for _, kind := range q.Test {
+		before := len(channels)
+		for _, c := range usable {
+			if of, _ := c.Split(); of == kind {
+				channels = append(channels, c)
+			}
+		}
+		if len(channels) == before {
+			channels = append(channels, kind)
+		}
+	}
+	out := make([]api.AlertTest, len(channels))
 	var all sync.WaitGroup
-	for i, c := range q.Test {
-		out[i] = api.AlertTest{Kind: string(c), Node: n.opt.Node}
-		if err != nil || targets.Version < q.Version || !slices.Contains(n.channels(&targets), c) {
+	for i, c := range channels {
+		kind, address := c.Split()
+		out[i] = api.AlertTest{Kind: string(kind), To: address, Node: n.opt.Node}
+		if err != nil || targets.Version < q.Version || !slices.Contains(usable, c) {
 			out[i].Error = "the node does not know this target yet: try again"
 			continue
 		}

@@ -1,6 +1,7 @@
 package notify
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"unicode"
@@ -16,36 +17,49 @@ func oneLine(text string) string {
 }
 
 // reported names the node for a text that says "this node".
-func reported(x *alerts.Message) string {
+func reported(x *alerts.Message, text string) string {
 	if x.Origin == "" {
-		return x.What
+		return text
 	}
-	return x.Origin + " reports: " + x.What
+	return x.Origin + " reports: " + text
 }
+
+func summary(x *alerts.Message) string { return cmp.Or(x.Summary, x.What) }
 
 // title names the cluster and the kind of message.
 func title(x *alerts.Message) string {
 	kind := map[alerts.Event]string{alerts.Begin: "problem", alerts.Reminder: "unresolved", alerts.End: "resolved",
 		alerts.Test: "test"}[x.Event]
-	if x.Event == alerts.Begin && x.Urgent {
+	urgent := x.Event == alerts.Begin && x.Urgent
+	switch {
+	case x.Change == alerts.Improved:
+		kind = "improved, but unresolved"
+	case x.Change == alerts.Worse && urgent:
+		kind = "worse, URGENT"
+	case x.Change == alerts.Worse:
+		kind = "worse"
+	case urgent:
 		kind = "URGENT"
 	}
 	return oneLine(fmt.Sprintf("Clade %s: %s", x.Cluster, kind))
 }
 
-// body says what is wrong, since when, and what to do. A message may be delivered late, so it
-// gives its age.
+// body begins with what a phone should show: what is wrong, what is at risk, and what to do. A
+// message may be delivered late, so it gives its age.
 func body(x *alerts.Message) string {
-	text, age := oneLine(reported(x)), report.About(x.LastedSec*1e9)
+	text, age := oneLine(reported(x, summary(x))), report.About(x.LastedSec*1e9)
 	switch x.Event {
 	case alerts.Test:
 		return text
 	case alerts.End:
 		return text + "\nThis is over. It lasted " + age + "."
 	}
-	text += "\nIt began " + age + " ago."
 	if x.Do != "" {
 		text += "\nWhat to do: " + oneLine(x.Do)
+	}
+	text += "\nIt began " + age + " ago."
+	if x.What != summary(x) {
+		text += "\nDetails: " + oneLine(x.What)
 	}
 	return text
 }

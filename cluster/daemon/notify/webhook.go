@@ -15,6 +15,7 @@ import (
 )
 
 // webClient follows no redirects: these turn a POST into a GET, which drops the alert silently.
+// Go takes a proxy from HTTPS_PROXY, and private CAs from the system's store or SSL_CERT_FILE.
 var webClient = &http.Client{
 	Transport:     &http.Transport{Proxy: http.ProxyFromEnvironment, DisableKeepAlives: true},
 	CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
@@ -23,12 +24,13 @@ var webClient = &http.Client{
 // webhookBody suits several receivers at once. Slack and its imitators show Text. ntfy is told by
 // headers to show Message. The other keys are for programs.
 type webhookBody struct {
-	Text    string       `json:"text"`
-	Message string       `json:"message"`
-	Event   alerts.Event `json:"event"`
-	Key     string       `json:"key"`
-	Cluster string       `json:"cluster"`
-	Urgent  bool         `json:"urgent"`
+	Text    string        `json:"text"`
+	Message string        `json:"message"`
+	Event   alerts.Event  `json:"event"`
+	Change  alerts.Change `json:"change,omitempty"`
+	Key     string        `json:"key"`
+	Cluster string        `json:"cluster"`
+	Urgent  bool          `json:"urgent"`
 }
 
 // slackEscaper keeps a name such as <!channel> from becoming a mention or a link.
@@ -42,7 +44,7 @@ func postWebhook(ctx context.Context, address string, x *alerts.Message) error {
 	encoder := json.NewEncoder(&raw)
 	encoder.SetEscapeHTML(false)
 	if err := encoder.Encode(webhookBody{Text: slackEscaper.Replace(title(x) + ": " + body(x)), Message: body(x),
-		Event: x.Event, Key: x.Key, Cluster: x.Cluster, Urgent: x.Urgent}); err != nil {
+		Event: x.Event, Change: x.Change, Key: x.Key, Cluster: x.Cluster, Urgent: x.Urgent}); err != nil {
 		return err
 	}
 	req, err := http.NewRequestWithContext(ctx, http.MethodPost, address, &raw)

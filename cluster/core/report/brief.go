@@ -1,0 +1,57 @@
+package report
+
+import (
+	"cmp"
+	"slices"
+	"strings"
+)
+
+// A phone shows about 200 characters of a message. These limits leave space in them for a title
+// and for the advice.
+const headlineBytes, riskBytes = 85, 55
+
+// Headline says in a few words what has happened.
+func (p *Problem) Headline() string { return cmp.Or(p.headline, firstClauses(p.What, headlineBytes)) }
+
+// Risk says in a few words what the finding means for volumes; empty: the headline says it all.
+func (f *Finding) Risk() string {
+	volumes := matching(f.Effects, func(p Problem) bool { return IsVolumeHealth(p.Key) })
+	if len(volumes) == 0 {
+		return f.risk
+	}
+	worst := slices.MaxFunc(volumes, func(a, b Problem) int { return cmp.Compare(a.Rank(), b.Rank()) })
+	return cmp.Or(worst.headline, firstClauses(worst.What, riskBytes))
+}
+
+// briefly replaces the headline, which is otherwise the beginning of What.
+func (p *Problem) briefly(headline string) *Problem {
+	p.headline = headline
+	return p
+}
+
+// risking names the consequence of a problem for the case that no volume is among its effects.
+func (p *Problem) risking(risk string) *Problem {
+	p.risk = risk
+	return p
+}
+
+// firstClauses returns the whole clauses of a text that fit into a limit, but at least one.
+func firstClauses(text string, limit int) string {
+	if len(text) <= limit {
+		return text
+	}
+	end, depth := 0, 0
+	for i := 0; i+1 < len(text) && (end == 0 || i <= limit); i++ {
+		rest := text[i:]
+		switch {
+		case text[i] == '(':
+			depth++
+		case text[i] == ')':
+			depth--
+		case depth > 0:
+		case strings.HasPrefix(rest, ", so "), rest[1] == ' ' && strings.IndexByte(":;.", rest[0]) >= 0:
+			end = i
+		}
+	}
+	return text[:cmp.Or(end, len(text))]
+}
