@@ -47,6 +47,7 @@ type Options struct {
 	CacheBytes  int   // stripe caches of all owned volumes; default 64 MiB
 
 	ShelfSearchNs    int64 // how long the SAN is searched before a shelf is claimed; default 30 s
+	DurableNs        int64 // see mapped.Config
 	CacheVolumeBytes int   // the largest part of CacheBytes for one volume; 0: no bound
 	Planner          plan.Config
 	Owner            owner.Config // timing and memory only
@@ -108,7 +109,8 @@ func New(nowNs int64, opt Options) (*Node, error) {
 	n.leader.peers, n.book.self = &n.peers, opt.ID
 	n.peers.rooms.heartbeatNs = opt.HeartbeatNs
 	n.front = front.New(front.Config{Node: opt.ID, Cluster: opt.Cluster, PathMACs: opt.PathMACs, Paths: opt.Paths,
-		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend}, &n.lease.Record)
+		CacheBytes: opt.CacheBytes, CacheVolumeBytes: opt.CacheVolumeBytes, Lend: opt.Owner.Lend,
+		DurableNs: opt.DurableNs}, &n.lease.Record)
 	n.front.Tick(nowNs)
 	n.leader.inUse = n.front.InUse
 	n.disks.copies = &n.front.Copies

@@ -45,6 +45,8 @@ type Config struct {
 	CacheBytes       int // stripe caches of all owned volumes: see cache.go
 	CacheVolumeBytes int // the largest part of it for one volume; 0: no bound
 
+	DurableNs int64 // see mapped.Config
+
 	Lend func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
 }
 
@@ -109,7 +111,7 @@ func New(cfg Config, record *lease.Record) *Front {
 	fr.Clients.vols, fr.Schedule.fr = &fr.slots, fr
 	fr.Mapped = mapped.NewNode(mapped.Config{ID: cfg.Node, Cluster: cfg.Cluster, Known: &fr.Known.Known,
 		Wants: &fr.Wants.Wants, Lease: record, Backups: &fr.Copies, Scheduler: &fr.scheduler, Lend: cfg.Lend,
-		MovedBlocks: &fr.Stats.MovedBlocks})
+		DurableNs: cfg.DurableNs, MovedBlocks: &fr.Stats.MovedBlocks})
 	return fr
 }
 

@@ -33,6 +33,10 @@ type Config struct {
 	Scheduler *owner.Scheduler           // throttles all background work
 	Lend      func(bytes int) *raid.Loan // pooled memory for replies to other nodes; nil: allocate it
 
+	// DurableNs is how long drives that ignore flushes may still lose a committed write. Deleting
+	// snapshots, moving blocks and flattening wait for that time before they rely on a write.
+	DurableNs int64
+
 	MovedBlocks *uint64 // counts the blocks that sweeps have moved
 }
 
