@@ -98,6 +98,7 @@ func remove(ctx context.Context, c sender, q request) (*api.Result, error) {
 // send sends a request to the first node that answers, and decodes the response into out, which
 // may be nil.
 func (c *Client) send(ctx context.Context, q request, out any) error {
+	ctx = planned(ctx, &q)
 	switch {
 	case slices.Contains(q.path, ""):
 		return rejected("a name is empty")

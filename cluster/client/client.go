@@ -184,7 +184,7 @@ func (c *Client) Open(ctx context.Context, method, path string, body io.Reader) 
 		return nil, err
 	}
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
-	resp, err := (&http.Client{Transport: n.transport, CheckRedirect: stay}).Do(req)
+	resp, err := doPlanned(&http.Client{Transport: n.transport, CheckRedirect: stay}, req)
 	if noToken, ok := errors.AsType[tokenError](err); ok {
 		return nil, noToken
 	} else if err != nil {

@@ -32,3 +32,9 @@ func (b Backups) PreviewRepository(ctx context.Context, name string, change api.
 		options: api.ActionOptions{DryRun: true}}
 	return call[*api.BackupRepository](ctx, b.client, q)
 }
+
+// PreviewDeleteHost is the dry run of DeleteHost.
+func (c *Client) PreviewDeleteHost(ctx context.Context, name string) (*api.Result, error) {
+	q := request{method: http.MethodDelete, path: path("hosts", name), options: api.ActionOptions{DryRun: true}}
+	return call[*api.Result](ctx, c, q)
+}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/client"
 	"clade/cluster/daemon"
 	"clade/cmd/clade/internal/cli"
 	"clade/cmd/clade/internal/csi"
@@ -52,6 +53,9 @@ To try Clade on this machine alone: clade lab up`,
 	root.PersistentPreRun = func(cmd *cobra.Command, _ []string) {
 		if cmd.Name() == cobra.ShellCompRequestCmd { // adding them takes longer than building all commands
 			ctl.AddCompletions(root)
+		}
+		if cmd.Flag("yes") != nil { // it may ask a question: see cli.Confirm
+			cmd.SetContext(client.WithPlans(cmd.Context()))
 		}
 	}
 	root.InitDefaultCompletionCmd()

@@ -55,7 +55,7 @@ func (p NodePath) ref() service.NodeRef { return service.NodeRef(p) }
 // Routes returns the routes of the resource API.
 func Routes(s *service.Service) []Route {
 	r := newRouter()
-	r.adviseTrash = s.AdviseTrash
+	r.adviseTrash, r.previews = s.AdviseTrash, previews(s)
 	healthRoutes(r, s)
 	volumeRoutes(r, s)
 	maintenanceRoutes(r, s)
@@ -285,9 +285,12 @@ func hostRoutes(r *router, s *service.Service) {
 		}) (int, *api.Host, error) {
 			return put(ctx, api.HostSpec{Name: in.Name, MACs: in.Body.MACs, NVMe: in.Body.NVMe}, true)
 		})
-	handle(r, endpoint{"DELETE /v1/hosts/{name}", "deleteHost", "Unregister a host", statusNoContent},
-		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
-			return noContent(s.DeleteHost(ctx, in.Name))
+	handle(r, endpoint{"DELETE /v1/hosts/{name}", "deleteHost", "Unregister a host", statusDeleted},
+		func(ctx context.Context, in *struct {
+			NamePath
+			api.ActionOptions
+		}) (int, *api.Result, error) {
+			return deleted(s.DeleteHost(ctx, in.Name, in.ActionOptions))
 		})
 }
 

@@ -42,6 +42,7 @@ type router struct {
 	routes []Route
 
 	adviseTrash func(context.Context, *api.Error) *api.Error // may be nil
+	previews    map[string]preview
 }
 
 func newRouter() *router {
@@ -106,7 +107,7 @@ func (r *router) Handle(op *huma.Operation, serve func(huma.Context)) {
 			return
 		}
 		req.Header.Set("Content-Type", mediaJSON) // curl -d labels JSON as a form
-		serve(humago.NewContext(op, req, badRequests{w}))
+		serve(humago.NewContext(op, withHeaders(w, req), badRequests{w}))
 	}
 	r.routes = append(r.routes,
 		Route{op.Method + " " + op.Path, roleFor(op.Method, op.Path), Strict(params, http.HandlerFunc(handler))})
@@ -145,7 +146,7 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 	allocates := strings.HasPrefix(path, "/v1/volumes") || strings.HasPrefix(path, "/v1/group") ||
 		strings.HasPrefix(path, "/v1/disks/")
 	huma.Register(r.api, op, func(ctx context.Context, in *In) (*response[Out], error) {
-		status, body, err := serve(ctx, in)
+		status, body, err := serveConfirmed(ctx, r, e, in, serve)
 		if err != nil && allocates && r.adviseTrash != nil {
 			return nil, r.adviseTrash(ctx, service.AsError(err))
 		}

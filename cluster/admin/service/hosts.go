@@ -94,13 +94,25 @@ func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) 
 	return h, !slices.ContainsFunc(st.Cluster.Hosts, func(h report.HostStatus) bool { return h.Name == spec.Name }), err
 }
 
-// DeleteHost unregisters a host that is attached to no volume.
-func (s *Service) DeleteHost(ctx context.Context, name string) error {
+// DeleteHost unregisters a host that is attached to no volume. A volume in the trash counts,
+// because it would return without the host.
+func (s *Service) DeleteHost(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
 	_, h, err := lookUp(ctx, s.cluster.latest, findHost, name)
-	if err == nil {
-		_, err = s.cluster.propose(ctx, &membership.HostRemove{Name: h.Name})
+	if err != nil {
+		return nil, err
 	}
-	return err
+	state, err := s.node.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	for _, v := range state.Volumes {
+		if v.Trash != nil && v.Trash.Hosts.Named(h.Name) != nil {
+			return nil, fail(api.CodeInUse, "detach it first: "+refusal.Command("volume", "detach", v.Name, h.Name),
+				"host %s is attached to volume %s, which is in the trash", h.Name, v.Trash.Name)
+		}
+	}
+	result := newResult(opt.DryRun, "Host "+h.Name+" is unregistered.")
+	return result, s.cluster.apply(ctx, &membership.HostRemove{Name: h.Name}, result)
 }
 
 func (st *Status) attachmentOf(v *report.VolumeStatus, h *report.HostStatus) api.Attachment {

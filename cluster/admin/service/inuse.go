@@ -54,7 +54,7 @@ func (g gateway) overriddenUsers(ctx context.Context, v *report.VolumeStatus, fo
 	}
 	hosts := strings.Join(collect(open, func(c *report.ClientStatus) string {
 		activity := cmp.Or(Silence(c.HeardAgeNs), "last I/O "+LastIO(c))
-		return strings.TrimSpace(fmt.Sprintf("%s %s (%s)", c.Host, c.MAC, activity))
+		return strings.TrimSpace(fmt.Sprintf("%s %s %s", c.Host, c.MAC, estimate(ctx, "("+activity+")")))
 	}), ", ")
 	forced := refusal.Command(append(command, "--force")...)
 	switch {

@@ -216,8 +216,9 @@ func (s *Service) planMigration(ctx context.Context, c membership.Body, result *
 	moves, err := s.node.Plan(ctx, q)
 	for i := range moves {
 		if m := &moves[i]; caused(m) && m.TotalMiB > m.DoneMiB {
-			result.Effects = append(result.Effects, fmt.Sprintf("Migrating %s of %s takes %s under load.",
-				humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20), strings.Join(m.Volumes, ", "), report.About(m.LeftNs)))
+			result.Effects = append(result.Effects, fmt.Sprintf("%s %s %s",
+				estimate(ctx, "Migrating "+humanize.IBytes((m.TotalMiB-m.DoneMiB)<<20)+" of"),
+				strings.Join(m.Volumes, ", "), estimate(ctx, "takes "+report.About(m.LeftNs)+" under load.")))
 			for _, warning := range m.Warnings() {
 				result.Warnings = append(result.Warnings, sentence(warning))
 			}

@@ -216,14 +216,13 @@ func (r *Replication) retentionLoss(ctx context.Context, it *replicated, change 
 // mayExpireBackups reports whether a series can lose existing backups that it would have kept. Only
 // agents know the backups' times, so a series is safe only if one count has space for all of them.
 func mayExpireBackups(old, next *membership.Series) bool {
-	changed := next.Keep.Lowers(old.Keep) || next.Timezone != old.Timezone
-	if !changed || old.Backups == 0 || next.Keep.Off() {
+	if !next.Keep.Lowers(old.Keep) || old.Backups == 0 || next.Keep.Off() {
 		return false
 	}
 	was := []uint16{old.Keep.Hourly, old.Keep.Daily, old.Keep.Weekly, old.Keep.Monthly}
 	now := []uint16{next.Keep.Hourly, next.Keep.Daily, next.Keep.Weekly, next.Keep.Monthly}
 	shortest := max(slices.IndexFunc(was, func(n uint16) bool { return n > 0 }), 0)
-	return next.Timezone != old.Timezone || int(now[shortest]) <= old.Backups
+	return int(now[shortest]) <= old.Backups
 }
 
 // backupLoss says which series a change of schedules can cost backups, if any.
@@ -274,9 +273,9 @@ func (s *Service) PreviewGrowth(ctx context.Context, volume string, spec api.Gro
 		return nil, err
 	}
 	if size > v.AllocatedBytes+free {
-		result.Loss = fmt.Sprintf("%s will have %s, but the cluster has capacity for only %s of it, and a volume "+
+		result.Loss = fmt.Sprintf("%s will have %s, but the cluster has capacity for %s, and a volume "+
 			"cannot shrink. If hosts write more, scheduled snapshots are deleted, and then writes fail.", name,
-			humanize.IBytes(size), humanize.IBytes(v.AllocatedBytes+free))
+			humanize.IBytes(size), estimate(ctx, "only "+humanize.IBytes(v.AllocatedBytes+free)+" of it"))
 	}
 	return result, nil
 }

@@ -73,6 +73,17 @@ func TestWhichChangesMayExpireBackups(t *testing.T) {
 	}
 }
 
+func TestAnotherTimeZoneAloneIsNoLossOfBackups(t *testing.T) {
+	old := &membership.Series{Keep: membership.BackupKeep{Daily: 7}, Backups: 7}
+	for daily, want := range map[uint16]bool{7: false, 6: true} {
+		next := &membership.Series{Keep: membership.BackupKeep{Daily: daily}}
+		next.Timezone = "Asia/Tokyo"
+		if mayExpireBackups(old, next) != want {
+			t.Errorf("%d daily: want %v", daily, want)
+		}
+	}
+}
+
 func TestOnlyRaisingALongLockIsALoss(t *testing.T) {
 	for days, want := range map[[2]uint16]bool{
 		{0, longLockDays}: false, {0, longLockDays + 1}: true, {365, 3650}: true, {365, 365}: false, {365, 100}: false,

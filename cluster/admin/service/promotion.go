@@ -85,6 +85,9 @@ func (r *Replication) promote(ctx context.Context, it *replicated, opt api.Promo
 		p.point = chosen
 	}
 	result := p.describe(time.Now())
+	if result.DataAgeSeconds != nil {
+		estimate(ctx, result.Effects[0]) // the data gets older, or a newer recovery point arrives
+	}
 	if opt.Force {
 		result.Effects[0] += r.missedGrouping(ctx, it)
 	}

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"clade/cluster/api"
@@ -126,8 +127,14 @@ func (s *Service) DeleteSnapshot(ctx context.Context, volume, name string, opt a
 
 func deleteSnapshot(ctx context.Context, cluster gateway, st *Status, v *report.VolumeStatus, x *wire.Snapshot,
 	opt api.ActionOptions) (*api.Result, error) {
-	if err := CheckNoClones(fmt.Sprintf("snapshot %q", x.Name), x.Clones); err != nil {
+	live := except(slices.Clone(x.Clones), v.TrashedClones)
+	if err := CheckNoClones(fmt.Sprintf("snapshot %q", x.Name), live); err != nil {
 		return nil, err
+	}
+	if len(x.Clones) > 0 {
+		return nil, fail(api.CodeInUse, "wait until they expire, or delete them permanently: "+
+			"clade volume delete --purge "+strings.Join(x.Clones, " "),
+			"snapshot %q is in use by clones in the trash", x.Name)
 	}
 	if export := snapshotOf(st, v, x).Export; export != nil {
 		return nil, fail(api.CodeInUse,

@@ -8,10 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/client"
 	"clade/cluster/refusal"
 )
 
 // Confirm asks before an irreversible change. Without a terminal to ask at, --yes is needed.
+// The answer holds only for the effects that the command's dry runs have found.
 func Confirm(cmd *cobra.Command, yes bool, format string, args ...any) error {
 	if yes {
 		return nil
@@ -24,6 +26,9 @@ func Confirm(cmd *cobra.Command, yes bool, format string, args ...any) error {
 	}
 	if a := strings.ToLower(strings.TrimSpace(line)); a != "y" && a != "yes" {
 		return refusal.Fail(refusal.Refused, "", "not confirmed; nothing was done")
+	}
+	if ctx := cmd.Context(); ctx != nil {
+		client.Confirm(ctx)
 	}
 	return nil
 }

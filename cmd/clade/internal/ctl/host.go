@@ -15,7 +15,6 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // HostCommands returns the subcommands of 'clade host' that talk to a node.
@@ -143,7 +142,9 @@ func hostRemoveCommand(env *commandEnv) *cobra.Command {
 		Use: "remove HOST", Short: "Unregister a host that is attached to no volume", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dryRun {
-				return env.rehearse(cmd, &membership.HostRemove{Name: args[0]}, "Host "+args[0]+" is unregistered.")
+				return env.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
+					return c.PreviewDeleteHost(cmd.Context(), args[0])
+				})
 			}
 			if err := env.node.do(func(c *client.Client) error {
 				return c.DeleteHost(cmd.Context(), args[0])

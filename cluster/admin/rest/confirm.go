@@ -1,0 +1,108 @@
+package rest
+
+import (
+	"context"
+	"net/http"
+	"reflect"
+	"strings"
+
+	"clade/cluster/admin/service"
+	"clade/cluster/api"
+)
+
+// A confirmation holds only for what it showed: see api.HeaderPlan. Before a confirmed change, the
+// router repeats the change's dry run, so every route with a dry run has this guard.
+
+// headers gives a route's handler access to the headers of its request and its response.
+type headers struct{ request, response http.Header }
+
+type headersKey struct{}
+
+func withHeaders(w http.ResponseWriter, req *http.Request) *http.Request {
+	return req.WithContext(context.WithValue(req.Context(), headersKey{}, headers{req.Header, w.Header()}))
+}
+
+// preview is the dry run of a change whose own route has no dry_run. It takes the name in the
+// change's path, and its body.
+type preview func(ctx context.Context, name string, body any) (*api.Result, error)
+
+func previewOf[Body any](dryRun func(context.Context, string, Body) (*api.Result, error)) preview {
+	return func(ctx context.Context, name string, body any) (*api.Result, error) {
+		return dryRun(ctx, name, body.(Body))
+	}
+}
+
+// previews returns the previews by the id of the change's route.
+func previews(s *service.Service) map[string]preview {
+	return map[string]preview{
+		"setSchedule":      previewOf(s.PreviewSchedule),
+		"setGroupSchedule": previewOf(service.NewGroups(s).PreviewSchedule),
+		"updateVolume": previewOf(func(ctx context.Context, name string, x api.VolumeUpdate) (*api.Result, error) {
+			return s.PreviewGrowth(ctx, name, api.GrowthSpec{SizeBytes: x.SizeBytes, Disks: x.Disks})
+		}),
+	}
+}
+
+// dryRunField returns the option or the key of the body that makes a request a dry run, if any.
+func dryRunField(in any) reflect.Value {
+	fields := reflect.ValueOf(in).Elem()
+	if option := fields.FieldByName("DryRun"); option.IsValid() {
+		return option
+	}
+	if body := fields.FieldByName("Body"); body.Kind() == reflect.Struct {
+		return body.FieldByName("DryRun")
+	}
+	return reflect.Value{}
+}
+
+// planOf returns what the response to a dry run says about the effects, or nil.
+func planOf(response any) *api.Result {
+	switch x := response.(type) {
+	case *api.Result:
+		return x
+	case *api.Replication:
+		return &api.Result{Loss: x.Loss}
+	}
+	return nil
+}
+
+// serveConfirmed serves a request. It adds the digest to a dry run, and refuses a change that has
+// become another one since its dry run.
+func serveConfirmed[In, Out any](ctx context.Context, r *router, e endpoint, in *In,
+	serve func(context.Context, *In) (int, Out, error)) (status int, out Out, err error) {
+	h, _ := ctx.Value(headersKey{}).(headers)
+	plan, planning := service.NewPlan(ctx)
+	rehearsal := *in
+	dryRun := dryRunField(&rehearsal)
+	if strings.HasSuffix(e.pattern, "/dry-run") || (dryRun.IsValid() && dryRun.Bool()) {
+		if status, out, err = serve(planning, in); err == nil && planOf(out) != nil {
+			h.response.Set(api.HeaderPlan, plan.Digest(planOf(out)))
+		}
+		return status, out, err
+	}
+	digest := h.request.Get(api.HeaderConfirm)
+	if digest == "" {
+		return serve(ctx, in)
+	}
+	var now *api.Result
+	if preview := r.previews[e.id]; preview != nil {
+		fields := reflect.ValueOf(rehearsal)
+		now, err = preview(planning, fields.FieldByName("Name").String(), fields.FieldByName("Body").Interface())
+	} else if dryRun.IsValid() {
+		dryRun.SetBool(true)
+		if _, out, err = serve(planning, &rehearsal); err == nil {
+			now = planOf(out)
+		}
+	}
+	switch {
+	case err != nil:
+	case now == nil:
+		err = invalid("header.%s: this route has no dry run that describes its effects", api.HeaderConfirm)
+	default:
+		err = plan.Check(now, digest)
+	}
+	if err != nil {
+		return 0, out, err
+	}
+	return serve(ctx, in)
+}

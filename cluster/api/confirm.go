@@ -1,0 +1,9 @@
+package api
+
+// The response to a dry run has HeaderPlan, an opaque digest of the effects that it describes. A
+// change that sends this value as HeaderConfirm fails with CodeChanged, and does nothing, if it
+// would now have an effect that the dry run did not describe.
+const (
+	HeaderPlan    = "Clade-Plan"
+	HeaderConfirm = "Clade-Confirm"
+)
