@@ -137,15 +137,8 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 // proof answers a client that is about to send its token. The answer reveals whether a token is
 // known, which is useless without the token. Package token explains the protocol.
 func (s *Server) proof(w http.ResponseWriter, req *http.Request) {
-	id := req.URL.Query().Get("token")
-	t, denied := s.known.find(req.Context(), backend{s}, func(t membership.Token) bool {
-		return req.TLS != nil && token.ID(t.Hash) == id
-	})
-	if denied != nil {
-		if denied.Refused {
-			denied.Status, denied.Code = http.StatusNotFound, api.CodeNotFound
-		}
-		answer(w, denied.Status, denied)
+	t := s.tokenToProve(w, req, req.TLS != nil)
+	if t == nil {
 		return
 	}
 	p, err := token.Proof(t.Hash, req.TLS)
@@ -154,6 +147,22 @@ func (s *Server) proof(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	fmt.Fprint(w, p)
+}
+
+// tokenToProve returns the token that a request for a proof names, or sends an error. If a proof is
+// not possible on the connection, the token counts as unknown.
+func (s *Server) tokenToProve(w http.ResponseWriter, req *http.Request, possible bool) *membership.Token {
+	id := req.URL.Query().Get("token")
+	t, denied := s.known.find(req.Context(), backend{s}, func(t membership.Token) bool {
+		return possible && token.ID(t.Hash) == id
+	})
+	if denied != nil {
+		if denied.Refused {
+			denied.Status, denied.Code = http.StatusNotFound, api.CodeNotFound
+		}
+		answer(w, denied.Status, denied)
+	}
+	return t
 }
 
 // needs passes a request to h if its caller has at least the given role.

@@ -2,138 +2,181 @@ package admin
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"math"
 	"net/http"
 	"strconv"
-	"sync"
 	"time"
 
-	"clade/cluster/core/wire"
+	"clade/cluster/admin/history"
 	"clade/raid"
 )
 
-const (
-	loadEvery = 10 * time.Second
-	loadKept  = int(6 * time.Hour / loadEvery) // points, in about 100 KiB
-)
-
-// LoadHistory is the load of the cluster over time. All lists have one entry per point, the oldest first.
+// LoadHistory is the load and the used space of the cluster over time. All lists have one entry
+// per interval, the oldest first.
 type LoadHistory struct {
-	AtMs       []int64   `json:"at_ms"`
-	ReadBytes  []float64 `json:"read_bytes"` // a second
+	AtMs       []int64   `json:"at_ms"`      // the end of the interval
+	AfterGap   []bool    `json:"after_gap"`  // nothing was recorded just before it
+	ReadBytes  []float64 `json:"read_bytes"` // per second
 	WriteBytes []float64 `json:"write_bytes"`
 	IOPS       []float64 `json:"iops"`
 	TypicalNs  []int64   `json:"typical_ns"` // latency of the median; 0: no requests
 	SlowNs     []int64   `json:"slow_ns"`    // of 99 %
 	SlowestNs  []int64   `json:"slowest_ns"`
+
+	AllocatedBytes []uint64 `json:"allocated_bytes"`
+	WrittenBytes   []uint64 `json:"written_bytes"`
+	UsableBytes    []uint64 `json:"usable_bytes"` // 0: the space is not known
 }
 
-type loadPoint struct {
-	atMs                     int64
-	read, write, iops        float64
-	typical, slow, slowestNs int64
+// VolumeLoadHistory is LoadHistory for one volume.
+type VolumeLoadHistory struct {
+	AtMs           []int64   `json:"at_ms"`
+	AfterGap       []bool    `json:"after_gap"`
+	ReadIOPS       []float64 `json:"read_iops"`
+	WriteIOPS      []float64 `json:"write_iops"`
+	ReadBytes      []float64 `json:"read_bytes"` // per second
+	WriteBytes     []float64 `json:"write_bytes"`
+	ReadLatencyNs  []int64   `json:"read_latency_ns"` // mean; 0: no requests
+	WriteLatencyNs []int64   `json:"write_latency_ns"`
 }
 
-// loads holds the load of the last hours.
-type loads struct {
-	mu   sync.Mutex
-	ring []loadPoint
-	at   int
-	last map[raid.NodeID]wire.Load // latest counters of each node
-
-	volumes volumeLoads
+// DiskLoadHistory is LoadHistory for one disk. See lowlevel.TopDisk.
+type DiskLoadHistory struct {
+	AtMs           []int64   `json:"at_ms"`
+	AfterGap       []bool    `json:"after_gap"`
+	IOPS           []float64 `json:"iops"`
+	Bytes          []float64 `json:"bytes"`
+	ReadLatencyNs  []int64   `json:"read_latency_ns"`
+	WriteLatencyNs []int64   `json:"write_latency_ns"`
 }
 
-// watchLoad reads all nodes' counters regularly, until ctx ends.
-func (s *Server) watchLoad(ctx context.Context) {
-	ticker := time.NewTicker(loadEvery)
-	defer ticker.Stop()
-	for {
-		if now, err := s.node.Loads(ctx); err == nil {
-			s.loads.add(time.Now(), now)
-		}
-		select {
-		case <-ticker.C:
-		case <-ctx.Done():
-			return
+// loadQuery has the parameters of the history's routes.
+type loadQuery struct {
+	history.Period
+	volume, disk int64
+}
+
+// readLoadQuery parses the parameters. If it returns false it has sent an error.
+func readLoadQuery(w http.ResponseWriter, req *http.Request) (q loadQuery, ok bool) {
+	nowMs := time.Now().UnixMilli()
+	q.UntilMs = nowMs
+	for _, p := range []struct {
+		name, meaning string
+		value         *int64
+		least, most   int64
+	}{
+		{"since_ms", "a Unix time in ms", &q.SinceMs, 0, math.MaxInt64},
+		{"until_ms", "a Unix time in ms", &q.UntilMs, 0, math.MaxInt64},
+		{"volume", "the numeric id of a volume", &q.volume, 1, math.MaxUint32},
+		{"disk", "the number of a disk", &q.disk, 1, math.MaxUint32},
+	} {
+		if text := req.URL.Query().Get(p.name); text != "" {
+			n, err := strconv.ParseInt(text, 10, 64)
+			if err != nil || n < p.least || n > p.most {
+				refuse(w, http.StatusBadRequest, fmt.Errorf("%s %.40q: give %s", p.name, text, p.meaning))
+				return q, false
+			}
+			*p.value = n
 		}
 	}
+	if q.volume != 0 && q.disk != 0 {
+		refuse(w, http.StatusBadRequest, errors.New("give either a volume or a disk"))
+		return q, false
+	}
+	q.UntilMs = min(q.UntilMs, nowMs)
+	return q, true
 }
 
-// add adds the present counters of all nodes. The first ones of a node are only a starting point; those of a node that is down do not change.
-func (l *loads) add(at time.Time, now []wire.Load) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	p, requests := loadPoint{atMs: at.UnixMilli()}, wire.LoadCounts{}
-	first := l.last == nil
-	if first {
-		l.last, l.volumes = map[raid.NodeID]wire.Load{}, volumeLoads{}
+// column returns one figure of each point.
+func column[T any](points []history.Point, figure func(*history.Point) T) []T {
+	out := make([]T, len(points))
+	for i := range points {
+		out[i] = figure(&points[i])
 	}
-	for _, n := range now {
-		was, known := l.last[n.Node]
-		l.last[n.Node] = n
-		seconds := float64(n.AtNs-was.AtNs) / 1e9
-		if !known || seconds <= 0 { // the clock restarts when a machine does
-			continue
-		}
-		if !n.Follows(&was) {
-			was = wire.Load{} // the counters restart when a process does
-		}
-		p.read += float64(n.ReadBytes-was.ReadBytes) / seconds
-		p.write += float64(n.WriteBytes-was.WriteBytes) / seconds
-		requests.Add(&was.Requests, &n.Requests)
-		for i, count := range n.Requests {
-			p.iops += float64(count-was.Requests[i]) / seconds
-		}
-		l.volumes.add(p.atMs, &was, &n, seconds)
+	return out
+}
+
+func (s *Server) load(w http.ResponseWriter, req *http.Request) {
+	q, ok := readLoadQuery(w, req)
+	if !ok {
+		return
 	}
-	l.volumes.expire(at)
-	p.typical, p.slow, p.slowestNs = requests.Quantiles()
+	points, err := s.history.Points(q.Period, uint32(q.volume), uint32(q.disk))
+	if err != nil {
+		refuse(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	at := column(points, func(p *history.Point) int64 { return p.EndMs })
+	gaps := column(points, func(p *history.Point) bool { return p.AfterGap })
+	reads := column(points, func(p *history.Point) int64 { return p.Rates.ReadLatencyNs() })
+	writes := column(points, func(p *history.Point) int64 { return p.Rates.WriteLatencyNs() })
+	rates := func(figure int) []float64 {
+		return column(points, func(p *history.Point) float64 { return p.Rates[figure] })
+	}
 	switch {
-	case first:
-	case len(l.ring) < loadKept:
-		l.ring = append(l.ring, p)
+	case q.volume != 0:
+		answer(w, http.StatusOK, &VolumeLoadHistory{at, gaps, rates(history.ReadOps), rates(history.WriteOps),
+			rates(history.ReadBytes), rates(history.WriteBytes), reads, writes})
+	case q.disk != 0:
+		answer(w, http.StatusOK,
+			&DiskLoadHistory{at, gaps, rates(history.DiskOps), rates(history.DiskBytes), reads, writes})
 	default:
-		l.ring[l.at] = p
-		l.at = (l.at + 1) % loadKept
+		answer(w, http.StatusOK, clusterLoad(points, at, gaps))
 	}
 }
 
-// since returns the points that are newer than a time.
-func (l *loads) since(ms int64) *LoadHistory {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	h := &LoadHistory{AtMs: []int64{}, ReadBytes: []float64{}, WriteBytes: []float64{}, TypicalNs: []int64{}, SlowNs: []int64{}, SlowestNs: []int64{}}
-	h.IOPS = []float64{}
-	for i := range l.ring {
-		p := &l.ring[(l.at+i)%len(l.ring)]
-		if p.atMs <= ms {
-			continue
-		}
-		h.AtMs, h.ReadBytes, h.WriteBytes = append(h.AtMs, p.atMs), append(h.ReadBytes, p.read), append(h.WriteBytes, p.write)
-		h.IOPS = append(h.IOPS, p.iops)
-		h.TypicalNs, h.SlowNs, h.SlowestNs = append(h.TypicalNs, p.typical), append(h.SlowNs, p.slow), append(h.SlowestNs, p.slowestNs)
+func clusterLoad(points []history.Point, at []int64, gaps []bool) *LoadHistory {
+	n := len(points)
+	h := &LoadHistory{at, gaps, make([]float64, n), make([]float64, n), make([]float64, n),
+		make([]int64, n), make([]int64, n), make([]int64, n), make([]uint64, n), make([]uint64, n), make([]uint64, n)}
+	for i := range points {
+		p, space := &points[i], points[i].Space[""]
+		h.ReadBytes[i], h.WriteBytes[i], h.IOPS[i] = p.ReadBytes/p.Seconds, p.WriteBytes/p.Seconds, p.Ops/p.Seconds
+		h.TypicalNs[i], h.SlowNs[i], h.SlowestNs[i] = p.Latencies.Quantiles()
+		h.AllocatedBytes[i], h.WrittenBytes[i] = space.Allocated, space.Written
+		h.UsableBytes[i] = space.Allocated + space.Free
 	}
 	return h
 }
 
-func (s *Server) load(w http.ResponseWriter, req *http.Request) {
-	since := int64(0)
-	if text := req.URL.Query().Get("since_ms"); text != "" {
-		var err error
-		if since, err = strconv.ParseInt(text, 10, 64); err != nil {
-			refuse(w, http.StatusBadRequest, fmt.Errorf("since_ms %q: write a Unix time in ms", text))
-			return
-		}
-	}
-	if text := req.URL.Query().Get("volume"); text != "" {
-		id, err := strconv.ParseUint(text, 10, 64)
-		if err != nil {
-			refuse(w, http.StatusBadRequest, fmt.Errorf("volume %q: give the numeric id of a volume", text))
-			return
-		}
-		answer(w, http.StatusOK, s.loads.ofVolume(raid.VolumeID(id), since))
+func (s *Server) top(w http.ResponseWriter, req *http.Request) {
+	q, ok := readLoadQuery(w, req)
+	if !ok {
 		return
 	}
-	answer(w, http.StatusOK, s.loads.since(since))
+	ctx, cancel := context.WithTimeout(req.Context(), statusTimeout)
+	defer cancel()
+	state, stateErr := s.node.State(ctx)
+	top, err := s.history.Top(q.Period)
+	if err = errors.Join(stateErr, err); err != nil {
+		refuse(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	for i := range top.Volumes {
+		x := &top.Volumes[i]
+		v := state.Volume(raid.VolumeID(x.ID))
+		if x.Deleted = v == nil; v != nil {
+			x.Name, x.Address = v.Name, state.Address(v.Slot)
+		} else if x.Name == "" {
+			x.Name = fmt.Sprint("id:", x.ID)
+		}
+	}
+	for i := range top.Disks {
+		if d := state.Disk(raid.DiskID(top.Disks[i].ID)); d != nil {
+			top.Disks[i].Node, top.Disks[i].Path = state.NodeName(d.Node), d.Label
+		}
+	}
+	answer(w, http.StatusOK, top)
+}
+
+func (s *Server) trends(w http.ResponseWriter, req *http.Request) {
+	inventory, err := s.inventory(req.Context())
+	if err != nil {
+		refuse(w, http.StatusServiceUnavailable, err)
+		return
+	}
+	trends, err := s.history.Trends(time.Now(), inventory.Space)
+	conclude(w, trends, err, http.StatusServiceUnavailable)
 }

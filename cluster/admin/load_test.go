@@ -1,66 +1,54 @@
 package admin
 
 import (
-	"slices"
+	"path/filepath"
 	"testing"
 	"time"
 
+	"clade/cluster/admin/history"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/wire"
+	"clade/cluster/local/datadir"
 )
 
-func TestLoadCoversTheWholeCluster(t *testing.T) {
-	var l loads
-	at := time.Unix(1000, 0)
-	const second = int64(time.Second)
-	fast, slow := wire.LoadCounts{2: 100}, wire.LoadCounts{9: 300}
-	tell := func(now ...wire.Load) {
-		at = at.Add(loadEvery)
-		l.add(at, now)
-	}
-	tell(wire.Load{Node: 1, AtNs: 5 * second, ReadBytes: 1e6}, wire.Load{Node: 2, AtNs: 900 * second, WriteBytes: 7e6})
-	tell(wire.Load{Node: 1, AtNs: 15 * second, ReadBytes: 3e6, Requests: fast},
-		wire.Load{Node: 2, AtNs: 908 * second, ReadBytes: 8e6, WriteBytes: 15e6, Requests: slow})
-	tell(wire.Load{Node: 1, AtNs: 25 * second, ReadBytes: 3e6, Requests: fast},
-		wire.Load{Node: 2, AtNs: 908 * second, ReadBytes: 8e6, WriteBytes: 15e6, Requests: slow})
-	tell(wire.Load{Node: 1, AtNs: 35 * second, ReadBytes: 1e6}) // the node has restarted
-	h := l.since(0)
-	for i, want := range []struct {
-		read, write      float64
-		typical, slowest int64
-	}{
-		{read: 2e6/10 + 8e6/8, write: 8e6 / 8, typical: wire.LatencyLimitNs(9), slowest: wire.LatencyLimitNs(9)},
-		{},
-		{read: 1e6 / 10},
-	} {
-		if h.ReadBytes[i] != want.read || h.WriteBytes[i] != want.write || h.TypicalNs[i] != want.typical || h.SlowestNs[i] != want.slowest {
-			t.Errorf("point %d: %v %v %v %v, want %+v", i, h.ReadBytes[i], h.WriteBytes[i], h.TypicalNs[i], h.SlowestNs[i], want)
+func TestAFillingClusterAlertsWithoutFlapping(t *testing.T) {
+	alerts, notices := fillingAlerts{}, map[string]string{}
+	for _, c := range []struct {
+		days   *float64
+		alerts bool
+	}{{new(8.0), false}, {new(7.0), true}, {new(9.0), true}, {new(11.0), false}, {new(1.0), true}, {nil, false}} {
+		alerts.update([]lowlevel.Trend{{Class: "ssd", FullInDays: c.days}},
+			func(key, what, _ string) { notices[key] = what })
+		if (notices["filling-ssd"] != "") != c.alerts {
+			t.Errorf("%+v: %q", c, notices)
 		}
-	}
-	if len(h.AtMs) != 3 || len(l.since(h.AtMs[1]).AtMs) != 1 {
-		t.Errorf("%d points", len(h.AtMs))
 	}
 }
 
-func TestLoadOfAVolume(t *testing.T) {
-	var l loads
-	at := time.Unix(1000, 0)
-	tell := func(reads uint64) {
-		at = at.Add(loadEvery)
-		io := wire.IOCounters{Read: wire.OpCounters{Ops: reads, Bytes: reads * 512, LatencyNs: reads * 7000}}
-		l.add(at, []wire.Load{{Node: 1, AtNs: at.UnixNano(), Volumes: []wire.VolumeLoad{{Vol: 4, IO: io}}}})
+// The node starts with the history of a week in which the cluster has grown to its present size.
+func TestAFillingClusterAlerts(t *testing.T) {
+	n := newStorageNode(t, nil)
+	n.expect("POST /v1/volumes", `{"name": "db", "size_bytes": 104857600}`, 201)
+	n.expect("GET "+lowlevel.PathTrends, "", 200, `"days":0`)
+	n.cluster.Stop()
+	past := history.New(filepath.Join(n.dir, datadir.HistoryFile))
+	for hoursAgo := 80; hoursAgo > 0; hoursAgo-- {
+		for i := range 2 {
+			at := time.Now().Truncate(time.Minute).Add(time.Duration(i-hoursAgo*360) * history.SampleEvery)
+			if _, err := past.Sample(at, []wire.Load{{Node: 1, AtNs: at.UnixNano()}}); err != nil {
+				t.Fatal(err)
+			}
+		}
+		past.SetInventory(history.Inventory{Space: map[string]history.Space{"": {Allocated: uint64(80-hoursAgo) << 20}}})
 	}
-	for _, reads := range []uint64{500, 1500, 1500} {
-		tell(reads)
+	if err := past.Close(); err != nil {
+		t.Fatal(err)
 	}
-	h := l.ofVolume(4, 0)
-	if !slices.Equal(h.ReadIOPS, []float64{100, 0}) || h.ReadBytes[0] != 51200 || h.ReadLatencyNs[0] != 7000 {
-		t.Errorf("%+v", h)
+	if err := n.start(); err != nil {
+		t.Fatal(err)
 	}
-	if idle := l.ofVolume(5, 0); !slices.Equal(idle.ReadIOPS, []float64{0, 0}) {
-		t.Errorf("an idle volume: %+v", idle)
-	}
-	at = at.Add(volumeLoadKept)
-	if tell(1500); len(l.volumes) > 0 {
-		t.Errorf("old points are kept: %+v", l.volumes)
-	}
+	n.eventually(lowlevel.PathTrends, `"full_in_days"`)
+	n.eventually(lowlevel.PathStatus, `"key":"filling","what":"the cluster will be full`)
+	n.expect("GET "+lowlevel.PathLoad+"?volume=1&disk=1", "", 400)
+	n.expect("GET "+lowlevel.PathTop+"?since_ms=-1", "", 400)
 }

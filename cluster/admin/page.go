@@ -1,13 +1,19 @@
 package admin
 
 import (
+	"crypto/hmac"
+	"crypto/sha256"
 	"embed"
+	"encoding/hex"
 	"errors"
 	"fmt"
 	"io/fs"
 	"net"
 	"net/http"
+	"path/filepath"
 	"syscall"
+
+	"clade/cluster/local/datadir"
 )
 
 // page holds what a browser loads. It asks for nothing from elsewhere. uplot/ is the chart library uPlot as its authors publish it, with its licence.
@@ -60,11 +66,36 @@ func (s *Server) listenPage() (net.Listener, error) {
 		}
 		return listenAt(settingPage, at)
 	}
+	// Open tabs and bookmarks have the previous port, whichever node of the machine starts first.
+	file, previous := filepath.Join(s.opt.Dir, datadir.PageFile), 0
+	if datadir.ReadJSON(file, &previous) == nil && previous != 0 {
+		if l, err := net.Listen("tcp", fmt.Sprintf("127.0.0.1:%d", previous)); err == nil {
+			return l, nil
+		}
+	}
 	l, err := FreePage()
 	if err != nil {
 		s.log.Info("the web UI is turned off: set an address in admin.page in config.toml", "err", err)
+		return nil, nil
 	}
+	_ = datadir.WriteJSON(file, l.Addr().(*net.TCPAddr).Port) // otherwise the next start chooses again
 	return l, nil
+}
+
+const pathPageProof = "/v1/proof/page"
+
+// pageProof answers the web UI before it sends its token over plain HTTP, because any program may
+// have taken the port since the node stopped. The proof covers the address at which the node
+// listens, so such a program cannot relay the request to the node's new port.
+func (s *Server) pageProof(w http.ResponseWriter, req *http.Request) {
+	t := s.tokenToProve(w, req, true)
+	if t == nil {
+		return
+	}
+	address := fmt.Sprint(req.Context().Value(http.LocalAddrContextKey))
+	mac := hmac.New(sha256.New, t.Hash)
+	fmt.Fprintf(mac, "clade web UI %s %s", address, req.URL.Query().Get("nonce"))
+	answer(w, http.StatusOK, map[string]string{"address": address, "proof": hex.EncodeToString(mac.Sum(nil))})
 }
 
 // FreePage listens on the page's default address.

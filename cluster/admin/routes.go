@@ -59,7 +59,9 @@ func (s *Server) handler(e *entrance) http.Handler {
 	if e.setting != settingMetrics {
 		mux.Handle("GET "+lowlevel.PathStatus,
 			needs(membership.RoleRead, rest.Strict(rest.Params{"volume": true}, http.HandlerFunc(s.status))))
-		route("GET "+lowlevel.PathLoad, membership.RoleRead, s.load, "since_ms", "volume")
+		route("GET "+lowlevel.PathLoad, membership.RoleRead, s.load, "since_ms", "until_ms", "volume", "disk")
+		route("GET "+lowlevel.PathTop, membership.RoleRead, s.top, "since_ms", "until_ms")
+		route("GET "+lowlevel.PathTrends, membership.RoleRead, s.trends)
 		route("GET "+lowlevel.PathSnapshots, membership.RoleRead, s.snapshots, "volume", "usage")
 		route("POST "+lowlevel.PathRequest, membership.RoleAdmin, s.request)
 		route("POST "+lowlevel.PathPlan, membership.RoleAdmin, s.plan)
@@ -91,6 +93,9 @@ func (s *Server) handler(e *entrance) http.Handler {
 	if pages {
 		mux.Handle("/", pageFiles())
 		mux.HandleFunc("GET "+token.ProofPath, s.proof)
+	}
+	if e.setting == settingPage {
+		mux.HandleFunc("GET "+pathPageProof, s.pageProof)
 	}
 	known := http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
 		c, denied := s.identify(e, req)

@@ -10,6 +10,7 @@ import (
 	"log/slog"
 	"net"
 	"net/http"
+	"path/filepath"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,11 +18,13 @@ import (
 
 	"golang.org/x/net/netutil"
 
+	"clade/cluster/admin/history"
 	"clade/cluster/admin/rest"
 	"clade/cluster/admin/service"
 	"clade/cluster/daemon"
 	"clade/cluster/daemon/background"
 	"clade/cluster/local/config"
+	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 	"clade/cluster/resolve"
 )
@@ -41,7 +44,7 @@ type Server struct {
 	node      *daemon.Runtime
 	log       *slog.Logger
 	cert      atomic.Pointer[certificate] // of admin.https; nil: there is none
-	loads     loads
+	history   *history.History
 	known     knownTokens
 	mounted   mounted
 	work      *background.Work
@@ -58,6 +61,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 	return background.With(log, func(r *daemon.Runtime, work *background.Work) (io.Closer, error) {
 		ctx, cancel := context.WithCancel(context.Background())
 		s := &Server{opt: opt, node: r, work: work, log: log, stop: cancel}
+		s.history = history.New(filepath.Join(opt.Dir, datadir.HistoryFile))
 		s.mounted = mounted{s: s, warned: map[string]string{}}
 		manager := service.New(backend{s})
 		manager.EnableReplication(work.Replicator, s.audit)
@@ -68,7 +72,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		manager.Backups.Agents = s.agents
 		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
 		s.open(ctx)
-		s.wg.Go(func() { s.watchLoad(ctx) })
+		s.wg.Go(func() { s.recordHistory(ctx) })
 		s.wg.Go(func() { s.agents.watch(ctx) })
 		s.wg.Go(func() { s.mounted.watch(ctx) })
 		return s, nil
@@ -183,5 +187,8 @@ func closed(setting string) daemon.Optional {
 func (s *Server) Close() error {
 	s.stop()
 	s.wg.Wait()
+	if err := s.history.Close(); err != nil {
+		s.log.Warn("the last minute of the history is lost", "err", err)
+	}
 	return nil
 }

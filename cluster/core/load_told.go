@@ -69,6 +69,7 @@ func (b *peerBook) load(nowNs int64, self raid.NodeID, fr *front.Front, vols vol
 	b.sent.lastNs, b.sent.firstNs = nowNs, cmp.Or(b.sent.firstNs, nowNs)
 	l := &wire.Load{Node: self, AtNs: nowNs, ReadBytes: fr.Stats.ReadBytes, WriteBytes: fr.Stats.WriteBytes}
 	l.StartedNs, l.Expired, l.Saturation = b.sent.firstNs, fr.Latencies.Expired, b.machine.Saturation
+	l.Disks = b.machine.DiskLoads
 	for i := range l.Requests {
 		l.Requests[i] = fr.Latencies.Read.Counts[i] + fr.Latencies.Write.Counts[i] + fr.Latencies.Flush.Counts[i]
 	}

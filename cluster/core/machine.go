@@ -21,6 +21,7 @@ type Machine struct {
 
 	Saturation wire.Saturation // replaced, never changed
 	Notices    []wire.Notice   // likewise
+	DiskLoads  []wire.DiskLoad // likewise
 
 	Duties, Declined membership.Duties // see membership.NodeDuties
 

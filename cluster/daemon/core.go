@@ -38,6 +38,7 @@ func (r *Runtime) core() {
 			if bad, ok := r.peers.links.Look(began, r.peers.conns); ok {
 				r.node.Machine().Links = bad
 				r.node.Machine().Saturation = r.saturation(began)
+				r.node.Machine().DiskLoads = r.disks.Loads()
 			}
 			r.disks.Tick(began)
 			r.clients.follow(began)

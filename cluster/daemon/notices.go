@@ -12,6 +12,12 @@ func (r *Runtime) SetNotice(key, what, do string) {
 	r.setNotice(wire.Notice{Key: key, What: what, Do: do})
 }
 
+// SetClusterNotice is SetNotice for a notice about the cluster. It is shown while any node has it.
+// All nodes must use the same text for a key.
+func (r *Runtime) SetClusterNotice(key, what, do string) {
+	r.setNotice(wire.Notice{Key: key, What: what, Do: do, OfCluster: true})
+}
+
 func (r *Runtime) setNotice(notice wire.Notice) {
 	r.inbox.Put(func() {
 		m := r.node.Machine()

@@ -105,7 +105,7 @@ func Undo(dir string, agreed func(*Undone) error) (*Undone, error) {
 // overwrites whatever is left.
 var nodeFiles = []string{datadir.IdentityFile, datadir.RaftFile, datadir.RaftNewest, datadir.DisksFile,
 	datadir.EventsFile, datadir.OldEventsFile, choicesFile, datadir.NamesFile, datadir.HeldFile, datadir.PeersFile,
-	datadir.AlertsFile, datadir.ServedFile, datadir.ClockFile,
+	datadir.AlertsFile, datadir.ServedFile, datadir.ClockFile, datadir.HistoryFile, datadir.PageFile,
 	datadir.ClientsFile, datadir.ConfigFile, datadir.KeysFile, datadir.OwnKeyFile, datadir.OtherKeysFile}
 
 func removeNodeFiles(dir string) error {

@@ -34,6 +34,10 @@ func (w *View) setupNotices(out *Status) {
 		if notice.Problem {
 			add = out.add
 		}
+		if notice.OfCluster {
+			add(notice.Key, notice.Do, "%s", notice.What)
+			continue
+		}
 		add(nodeKey(nodes[0])+"-"+notice.Key, notice.Do, "%s: %s", nodeNames(nodes), notice.What)
 	}
 	if lostJoinSecret(&w.State.Credentials) {

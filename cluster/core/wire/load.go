@@ -22,6 +22,7 @@ type Load struct {
 	Log        lease.LogTimes `json:"log,omitzero"`
 
 	Volumes []VolumeLoad `json:"volumes,omitempty"` // sorted; those in which the node has no share are left out
+	Disks   []DiskLoad   `json:"disks,omitempty"`   // the open ones
 	// Partial says that Volumes has only the shares that have changed since the previous load.
 	Partial bool `json:"partial,omitempty"`
 }

@@ -24,4 +24,5 @@ type LinkReport struct {
 type Notice struct {
 	Key, What, Do string
 	Problem       bool `json:",omitempty"` // the cluster is not HEALTHY; older releases show a note
+	OfCluster     bool `json:",omitempty"` // it is not about the node that reports it
 }

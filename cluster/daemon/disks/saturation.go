@@ -1,6 +1,9 @@
 package disks
 
 import (
+	"github.com/prometheus/client_golang/prometheus"
+	dto "github.com/prometheus/client_model/go"
+
 	"clade/cluster/core/wire"
 	"clade/store"
 )
@@ -24,6 +27,21 @@ func (m *Manager) Saturated(nowNs int64) (out []wire.SaturatedDisk) {
 		out = append(out, wire.SaturatedDisk{Disk: id, IOPS: perSecond(now.Requests - before.Requests),
 			BytesPerSecond: perSecond(now.Bytes - before.Bytes),
 			ChecksumIOPS:   perSecond(now.ChecksumMisses - before.ChecksumMisses)})
+	}
+	return out
+}
+
+// Loads returns the counters of the open disks. Call it in the core's goroutine.
+func (m *Manager) Loads() (out []wire.DiskLoad) {
+	for id, x := range m.byID {
+		var metric dto.Metric
+		if histogram, ok := x.runner.Stats.Sync.(prometheus.Metric); ok {
+			_ = histogram.Write(&metric) // it does not fail
+		}
+		load, syncs := x.runner.Load(), metric.GetHistogram()
+		out = append(out, wire.DiskLoad{Disk: id, All: wire.OpCounters{Ops: load.Requests, Bytes: load.Bytes},
+			Reads: wire.OpCounters{Ops: load.Reads, LatencyNs: load.ReadWaitNs},
+			Syncs: wire.OpCounters{Ops: syncs.GetSampleCount(), LatencyNs: uint64(syncs.GetSampleSum() * 1e9)}})
 	}
 	return out
 }

@@ -50,6 +50,8 @@ const (
 	OtherKeysFile = "node.key.other" // all keys by which the cluster may know the node: see mesh.Keys
 	KeysFile      = "keys.json"      // keys of all members, once the cluster uses them
 	SocketFile    = "admin.sock"
+	HistoryFile   = "history.db"     // I/O and used space over time: see package history
+	PageFile      = "page.json"      // the port that the web UI had last
 	EventsFile    = "events.jsonl"   // the cluster's newest events: see package eventlog
 	OldEventsFile = "events.jsonl.1" // the events before those
 )

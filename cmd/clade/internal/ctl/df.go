@@ -5,12 +5,14 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -25,6 +27,7 @@ type spaceUsage struct {
 	Classes   report.ClassCapacities `json:"classes,omitempty"`
 	Volumes   []volumeSpace          `json:"volumes"`
 	NewVolume *api.VolumeOffer       `json:"new_volume,omitempty"`
+	Trends    []lowlevel.Trend       `json:"trends,omitempty"`
 }
 
 type volumeSpace struct {
@@ -60,6 +63,10 @@ Free space assumes the layout that most provisioned space has. Unusable space is
 disks that are being evacuated, or on a node that is much larger than the others.
 If the disks are of several classes, each class has its own figures.
 
+The trend is the median daily growth of the allocated space in the last week, so one import
+does not count. It needs three days, and says when the cluster will be full, if that is
+within a month.
+
 The last table lists what holds space besides live data, in the order in which it is
 released when the disks are full. Its sizes are estimates; clade snapshot list counts
 what deleting a snapshot would free.`,
@@ -69,7 +76,8 @@ what deleting a snapshot would free.`,
 				return notReported(s, "capacity")
 			}
 			out := spaceUsage{s.Capacity, s.Classes, make([]volumeSpace, len(s.Volumes)),
-				newVolumeOffer(cmd.Context(), env.node, s)}
+				newVolumeOffer(cmd.Context(), env.node, s), nil}
+			_ = env.node.get(cmd.Context(), lowlevel.PathTrends, &out.Trends) // df works without a history
 			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
 					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class, nil}
@@ -149,6 +157,11 @@ func (u spaceUsage) print(w io.Writer) {
 		fmt.Fprintln(w, "class", u.Classes[i].Class)
 		printSpace(w, &u.Classes[i].Capacity, "all disks of the class")
 	}
+	for _, t := range u.Trends {
+		if t.Days > 0 {
+			fmt.Fprintln(w, cli.Wrap(trendText(t), "  ", cli.Columns))
+		}
+	}
 	switch offer := u.NewVolume; {
 	case offer == nil:
 	case offer.Refusal != "":
@@ -177,6 +190,30 @@ func (u spaceUsage) print(w io.Writer) {
 		}
 	}
 	printHolders(w, u.Holders)
+}
+
+// trendText says how fast the allocated space grows, and when the disks will be full.
+func trendText(t lowlevel.Trend) string {
+	title, subject := "Trend: ", "the cluster"
+	if t.Class != "" {
+		title, subject = "Trend of class "+t.Class+": ", "the class"
+	}
+	if t.BytesPerDay == nil {
+		return title + "not known yet; it needs three days of history."
+	}
+	text := fmt.Sprintf("%sallocated space grows by %s a day.", title, humanize.IBytes(uint64(max(*t.BytesPerDay, 0))))
+	switch {
+	case *t.BytesPerDay == 0:
+		return title + "allocated space is steady."
+	case *t.BytesPerDay < 0:
+		return fmt.Sprintf("%sallocated space shrinks by %s a day.", title, humanize.IBytes(uint64(-*t.BytesPerDay)))
+	case t.FullInDays == nil:
+		return text
+	case *t.FullInDays < 1:
+		return text + " At that rate, " + subject + " will be full within a day."
+	}
+	return fmt.Sprintf("%s At that rate, %s will be full in about %s.", text, subject,
+		cli.Plural(int(math.Round(*t.FullInDays)), "day"))
 }
 
 func printHolders(w io.Writer, holders []report.Holder) {

@@ -52,6 +52,8 @@ type topFlags struct {
 	sort     string
 	count    uint
 	interval time.Duration
+
+	since, until string
 }
 
 // NewTopCommand returns 'clade top'.
@@ -69,8 +71,11 @@ only once, so the IOPS can exceed the limit. Latency is measured on the node, wi
 the SAN.
 
 On a terminal, the table refreshes until you press Ctrl-C. In a pipe, or with --json, it
-is printed once, unless you give --count.`,
-		Example: "  clade top\n  clade top --sort latency\n  clade top --json --count 10 --interval 5s",
+is printed once, unless you give --count.
+
+--since shows the busiest volumes and the slowest disks of a past period instead. Each node
+keeps a day by minutes, a month by hours and a year by days, except while it is down.`,
+		Example: "  clade top\n  clade top --since 12h\n  clade top --since 02:00 --until 04:00 --sort latency",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd, env) },
 	}
@@ -78,6 +83,8 @@ is printed once, unless you give --count.`,
 	cmd.Flags().StringVar(&f.sort, "sort", "iops", "sort by iops, throughput, latency or name")
 	cmd.Flags().UintVarP(&f.count, "count", "n", 0, "exit after this many updates; 0: never")
 	cmd.Flags().DurationVar(&f.interval, "interval", 2*time.Second, "time between updates")
+	cmd.Flags().StringVar(&f.since, "since", "", "show the period since an age or a time: 12h, 7d, 03:00, 2026-12-24")
+	cmd.Flags().StringVar(&f.until, "until", "", "with --since: the end of the period (default: now)")
 	return cmd
 }
 
@@ -87,6 +94,8 @@ func (f *topFlags) run(cmd *cobra.Command, env *commandEnv) error {
 		return cli.WrongUsage(cmd, "--sort %q: choose iops, throughput, latency or name", f.sort)
 	case f.interval < topIntervalMin:
 		return cli.WrongUsage(cmd, "--interval %s: the minimum is %s", f.interval, topIntervalMin)
+	case cmd.Flag("since").Changed || cmd.Flag("until").Changed:
+		return f.showPeriod(cmd, env)
 	}
 	ctx, stop := signal.NotifyContext(cmd.Context(), os.Interrupt)
 	defer stop()
