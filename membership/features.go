@@ -4,13 +4,11 @@ import "fmt"
 
 // The feature level says what every node of a cluster understands (B: L8). A command or snapshot of
 // a higher level than MaxFeatureLevel stops this binary. A new cluster starts at the level of the
-// binary that creates it. Up to autoLevel the level is raised when an operator's request needs it.
-// Higher levels are raised only by `clade upgrade finish`: until then, every node can be downgraded
-// to the previous release.
+// binary that creates it. `clade upgrade finish` raises the level: until then, every node can be
+// downgraded to the previous release.
 const (
 	MinFeatureLevel = 1
 	MaxFeatureLevel = 17
-	autoLevel       = 6
 )
 
 // Capability is a feature that all nodes understand from a certain feature level on. Its value is
@@ -178,23 +176,6 @@ func FitsLevel(b Body, level int) error {
 	if needs <= level {
 		return nil
 	}
-	next := ""
-	if needs > autoLevel {
-		next = "; when all nodes run the new release: clade upgrade finish"
-	}
-	return fmt.Errorf("this change needs %w %d, the cluster is at %d%s", ErrFeature, needs, level, next)
-}
-
-// LevelFor returns the lowest feature level, starting from that of s, at which a command takes
-// effect. It returns the command's error if no level that is raised automatically would do. A
-// higher level than necessary would lock out older binaries. LevelFor modifies s.
-func LevelFor(s *State, b Body) (int, error) {
-	if err := FitsLevel(b, max(s.FeatureLevel, autoLevel)); err != nil {
-		return s.FeatureLevel, err
-	}
-	for s.FeatureLevel = max(s.FeatureLevel, LevelOf(b)); ; s.FeatureLevel++ {
-		if err := b.apply(s, Header{}).Err; err == nil || s.FeatureLevel >= autoLevel {
-			return s.FeatureLevel, err
-		}
-	}
+	return fmt.Errorf("this change needs %w %d, the cluster is at %d; "+
+		"when all nodes run the new release: clade upgrade finish", ErrFeature, needs, level)
 }

@@ -17,7 +17,7 @@ type outlet struct {
 	group   *consensus.Group
 	repeats repeats
 
-	minLevel int // see Options
+	minLevel int // see ServeFrom
 
 	last lastTurn
 	sent sentFrames
@@ -61,6 +61,9 @@ func (o *outlet) proposeUnordered(b membership.Body) (uint64, error) {
 	id := o.ids.next()
 	return id, o.group.Propose(membership.Header{ID: id, By: o.self, ClockMs: o.now / ms}, b)
 }
+
+// ServeFrom makes a new node run only Raft while the feature level is below the given one.
+func (n *Node) ServeFrom(level int) { n.ready.minLevel = level }
 
 // outdated reports whether the feature level is too low to serve. A joining node has level 0.
 func (o *outlet) outdated() bool { return o.group.State().FeatureLevel < o.minLevel }

@@ -30,8 +30,6 @@ func (r *Runtime) Command(ctx context.Context, q wire.AdminRequest) (wire.AdminR
 	}
 	var err error
 	switch c := q.Command.(type) {
-	case *membership.Grow, *membership.Create, *membership.Widen:
-		err = r.raiseFor(ctx, c)
 	case *membership.NodeLeave:
 		var w *report.View
 		if w, err = inbox.Ask(ctx, &r.inbox, func() *report.View { return r.node.View(clock.BootNs()) }); err == nil {
@@ -120,34 +118,6 @@ func (r *Runtime) Tell(atMs int64, text string) {
 
 // Options returns what the node was started with.
 func (r *Runtime) Options() Options { return r.opt }
-
-// raiseFeatures raises the cluster's feature level, if all nodes support that.
-func (r *Runtime) raiseFeatures(ctx context.Context, level int) error {
-	if s, err := r.State(ctx); err != nil || s.FeatureLevel >= level {
-		return err
-	}
-	if _, err := r.proposeCommand(ctx, &membership.SetFeatureLevel{Level: level}); err != nil {
-		return refusal.New("upgrade all nodes first", "%v", err)
-	}
-	return r.inbox.Until(ctx, func() bool { return r.node.State().FeatureLevel >= level })
-}
-
-// raiseFor raises the feature level if a command about a volume needs it, unless the command would be refused anyway.
-func (r *Runtime) raiseFor(ctx context.Context, c membership.Body) error {
-	s, err := r.State(ctx)
-	if err != nil || s.FeatureLevel >= membership.MaxFeatureLevel {
-		return err
-	}
-	known := membership.LevelOf(c) <= s.FeatureLevel
-	level, err := membership.LevelFor(s, c)
-	switch {
-	case err == nil:
-		return r.raiseFeatures(ctx, level)
-	case known:
-		return nil // the cluster refuses it, or has a newer state than this node
-	}
-	return err
-}
 
 // mayLeave refuses to remove a node from the voters if those of the rest that are up have no majority: then nothing could be decided any more, not
 // even to undo it. The leader checks again.

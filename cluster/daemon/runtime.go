@@ -199,7 +199,7 @@ func (r *Runtime) open() error {
 	r.store.delay = r.opt.LogDelay
 	r.disks = disks.New(disks.Options{Dir: r.opt.Dir, ID: r.id, Config: r.cfg, BootID: r.state.BootID, Log: r.log, Node: r.node, Inbox: &r.inbox, Poller: r.san.Poller(),
 		HardDisks: r.opt.HardDisks, Caps: r.opt.DiskCaps,
-		Stats: r.stats.disk, Propose: r.proposeCommand, Raise: r.raiseFeatures, Cut: r.peers.cut, Mesh: r.mesh,
+		Stats: r.stats.disk, Propose: r.proposeCommand, Cut: r.peers.cut, Mesh: r.mesh,
 		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache, Go: r.loop.Go})
 	if r.opt.Admin == nil {
 		return nil
@@ -274,6 +274,7 @@ func (r *Runtime) newNode(caught bool) error {
 		return refusal.New("install the release that the other nodes run, and restart this node", "this release is too old for the cluster: %v", err)
 	}
 	if err == nil {
+		r.node.ServeFrom(membership.MinServingLevel)
 		r.node.Machine().Settings = &wire.Settings{Lease: int64(t.Lease), Heartbeat: int64(t.Heartbeat), RaftTick: int64(t.RaftTick),
 			RaftHeartbeat: int64(t.RaftHeartbeat), Election: int64(t.Election), Spare: max(int64(r.cfg.Spare), 0)}
 		r.node.Machine().Duties, r.node.Machine().Declined = r.cfg.Duties(), r.cfg.Declined
@@ -296,6 +297,7 @@ func (r *Runtime) start() {
 	r.keepFiles(ctx)
 	r.wg.Go(func() { r.keepNames(ctx) })
 	r.wg.Go(func() { r.keepWitnessDoor(ctx) })
+	r.wg.Go(func() { r.raiseOutdated(ctx) })
 	r.wg.Go(r.watchSafeguards)
 	r.wg.Go(r.copies.run)
 	r.wg.Go(r.clients.run)

@@ -192,7 +192,7 @@ const rebuildPackage = `cd $0; dpkg-deb --raw-extract clade_*.deb rebuilt; cd re
 
 func TestAnsibleInTheSecondYear(t *testing.T) {
 	c := newController(t)
-	source, err := upgrade.Source("dca9ba3e") // the last release without join secrets
+	source, err := upgrade.NewestSource()
 	must(t, err)
 	c.installByHand(releasedDeb(t, source))
 	verify := c.load()

@@ -19,13 +19,9 @@ func (u *upgrading) clade(ctx context.Context, line string) (string, error) {
 	return u.o.Lab.Run(ctx, 0, append(strings.Fields(line), "--dir", u.o.Lab.DataDir("n1")))
 }
 
-// snapshotWithPreviousRelease takes a snapshot with the previous release, if it supports snapshots,
-// and overwrites the volume. The new release must find both versions of the data in the old block
-// map.
+// snapshotWithPreviousRelease takes a snapshot with the previous release, and overwrites the volume.
+// The new release must find both versions of the data in the old block map.
 func (u *upgrading) snapshotWithPreviousRelease(ctx context.Context) error {
-	if !membership.CapSnapshots.At(u.level) {
-		return nil
-	}
 	if err := run("", u.before, "snapshot", "create", "e7.4", "old", "--dir", u.o.Lab.DataDir("n1")); err != nil {
 		return err
 	}
@@ -36,21 +32,7 @@ func (u *upgrading) snapshotWithPreviousRelease(ctx context.Context) error {
 
 // newCommands lists commands by the feature level that they require.
 var newCommands = map[int][]string{
-	9: {"snapshot create e7.4 early", "volume create --thin --size 1GiB", "disk empty 1 --yes", "spread on --yes",
-		"host add h --mac 02:00:00:00:00:01", "volume limit e7.4 --iops 100"},
-	10: {"volume rename e7.4 other", "migration priority hosts", "volume clone e7.4", "volume flatten e7.4"},
-	11: {"group create g e7.4", "shelf add", "shelf retire 7", "shelf auto on",
-		"node set n1 --rack a", "volume create --size 1MiB --domain rack",
-		"disk set 1 --class hdd", "volume create --size 1MiB --class any", "volume migrate e7.4 --class any",
-		"volume default-access nobody", "volume create --size 1MiB --attach h"},
-	12: {"jumbo-frames off", "volume default-class any", "rack prefer a", "backup create e7.4 --to nas",
-		"host add routed --nqn nqn.2026-01.test:routed"},
-	13: {"volume defragment e7.4", "volume auto-defragment off",
-		"volume strict e7.4 off", "volume default-strict off",
-		"node invite --secret-file /proc/sys/kernel/random/boot_id",
-		"host add rekeyed --nqn nqn.rekeyed --replace --revoke",
-		"backup repository check nas"},
-	14: {"volume clear-reservation e7.4 --force"},
+	16: {"volume protect e7.4 on", "volume trash 1d"},
 }
 
 // checkNewFeaturesAreRefused checks that nothing unreadable to the previous release can be stored
@@ -87,10 +69,8 @@ func (u *upgrading) useNewFeatures(ctx context.Context) error {
 		if err := errors.Join(u.kept.in.WriteAt(ctx, data, 0), u.empty(ctx), u.kept.check(ctx)); err != nil {
 			return err
 		}
-		if membership.CapSnapshots.At(u.level) {
-			if err := u.snapshotHas(ctx, "old", u.kept.oldSum); err != nil {
-				return err
-			}
+		if err := u.snapshotHas(ctx, "old", u.kept.oldSum); err != nil {
+			return err
 		}
 		return errors.Join(u.snapshotHas(ctx, "former", former), u.cloneHas(ctx, former))
 	})

@@ -7,20 +7,20 @@ import (
 	"clade/membership"
 )
 
-// TestLevelWaitsForFinish performs a rolling upgrade from each earlier release. Until the upgrade
+// TestLevelWaitsForFinish performs a rolling upgrade from each of the last two releases. Until the upgrade
 // is finished, every node can be downgraded.
 func TestLevelWaitsForFinish(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range rolling {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			before, now := programs(t, r.program)
-			levelWaits(t, before, now, r.level, r.tooOld)
+			levelWaits(t, before, now, r.level)
 		})
 	}
 }
 
-func levelWaits(t *testing.T, before, now string, level int, tooOld string) {
+func levelWaits(t *testing.T, before, now string, level int) {
 	n1, n2 := newNode(t, "n1"), newNode(t, "n2")
 	n1.must(before, "init", "--node", "n1", "--advertise", n1.addr, "--disk", n1.dir+".disk", "--disk-size", "64MiB")
 	n1.start(before)
@@ -54,7 +54,7 @@ func levelWaits(t *testing.T, before, now string, level int, tooOld string) {
 	n1.must(now, "upgrade", "finish") // nothing is left to ask
 
 	n3 := newNode(t, "n3")
-	n3.refused(tooOld, before, "join", n1.addr, "--node", "n3", "--advertise", n3.addr)
+	n3.refused("upgrade it first", before, "join", n1.addr, "--node", "n3", "--advertise", n3.addr)
 	n2.stop()
 	if out, code := n2.command(before, "serve"); code == 0 || !strings.Contains(out, "unknown to this binary") {
 		t.Errorf("the previous release serves again: exit code %d\n%s", code, out)

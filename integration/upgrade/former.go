@@ -7,56 +7,39 @@ import (
 	"os/exec"
 	"path/filepath"
 	"strings"
-	"sync"
 )
 
-// release is a released commit from which users may upgrade.
+// release is a released commit.
 type release struct {
 	name, commit string
-	level        int    // its highest feature level
-	tooOld       string // what it prints when a cluster refuses it as too old to join
+	level        int // its highest feature level
 }
 
 // releases lists all releases, oldest first.
 var releases = []release{
-	{"093e526", "093e526d8f6177092c65039a5c4b2042425d1460", 6, "install the release"},
-	{"6c6bec4", "6c6bec45c2e79654d92e96733bf784949f309f71", 7, "upgrade it first"},
-	{"e6853411", "e685341167ebfc8d2ae9ba7a39c19e5040e762db", 9, "upgrade it first"},
-	{"4d454e2c", "4d454e2c08672a5a4004ccf39e872d9a0595da64", 10, "upgrade it first"},
-	{"862e91eb", "862e91eb5dda587ff215076d8f0bd36fba0e0a8d", 11, "upgrade it first"},
-	{"dca9ba3e", "dca9ba3e94aa27fd26dca11b5c7a81cfb4206963", 12, "upgrade it first"},
-	{"74760cc7", "74760cc707df930162da58fc04f170aa3836ff72", 13, "upgrade it first"},
-	{"69d3ef89", "69d3ef891623817b6b83e8b993f776c4dfb4f01f", 14, "upgrade it first"},
-	{"ae4be64f", "ae4be64fc3342bbf7368f8707a526fd99b7de7fa", 15, "upgrade it first"},
-	{"d72a7cca", "d72a7cca398dcabbce9bec390f47ccf686a72ba3", 16, "upgrade it first"},
+	{"093e526", "093e526d8f6177092c65039a5c4b2042425d1460", 6},
+	{"6c6bec4", "6c6bec45c2e79654d92e96733bf784949f309f71", 7},
+	{"e6853411", "e685341167ebfc8d2ae9ba7a39c19e5040e762db", 9},
+	{"4d454e2c", "4d454e2c08672a5a4004ccf39e872d9a0595da64", 10},
+	{"862e91eb", "862e91eb5dda587ff215076d8f0bd36fba0e0a8d", 11},
+	{"dca9ba3e", "dca9ba3e94aa27fd26dca11b5c7a81cfb4206963", 12},
+	{"74760cc7", "74760cc707df930162da58fc04f170aa3836ff72", 13},
+	{"69d3ef89", "69d3ef891623817b6b83e8b993f776c4dfb4f01f", 14},
+	{"ae4be64f", "ae4be64fc3342bbf7368f8707a526fd99b7de7fa", 15},
+	{"d72a7cca", "d72a7cca398dcabbce9bec390f47ccf686a72ba3", 16},
 }
+
+// rolling lists the releases that can run beside this one. Tests build only these.
+var rolling = releases[len(releases)-2:]
 
 // ErrNoHistory says that git's history lacks the former release, as in a shallow clone.
 var ErrNoHistory = errors.New("needs the project's git history, for the previous release: git fetch --unshallow")
-
-// Former returns the path of the oldest release's program.
-var Former = sync.OnceValues(releases[0].program)
 
 // Newest returns the path of the newest release's program.
 var Newest = releases[len(releases)-1].program
 
 // NewestSource returns a directory with the source of the newest release.
 var NewestSource = releases[len(releases)-1].source
-
-// Source returns a directory with the source of the release with a name.
-func Source(name string) (string, error) { return ofRelease(name, release.source) }
-
-// Program returns the path of the program of the release with a name.
-func Program(name string) (string, error) { return ofRelease(name, release.program) }
-
-func ofRelease(name string, path func(release) (string, error)) (string, error) {
-	for _, r := range releases {
-		if r.name == name {
-			return path(r)
-		}
-	}
-	return "", fmt.Errorf("upgrade: there is no release %q", name)
-}
 
 func inHistory(commit string) bool { return run("", "git", "cat-file", "-e", commit+"^{tree}") == nil }
 

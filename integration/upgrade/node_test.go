@@ -7,6 +7,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -17,13 +18,14 @@ import (
 
 // node is a node on the loopback interface. It has no SAN, which consensus does not need.
 type node struct {
-	t    *testing.T
-	name string
-	addr string
-	dir  string
-	proc *exec.Cmd
-	log  *os.File
-	user *syscall.Credential // nil: this process's own
+	t     *testing.T
+	name  string
+	addr  string
+	dir   string
+	proc  *exec.Cmd
+	log   *os.File
+	user  *syscall.Credential // nil: this process's own
+	enter []string            // the command that runs a program in the node's namespaces, if it has any
 }
 
 func newNode(t *testing.T, name string) *node {
@@ -44,10 +46,15 @@ func newNode(t *testing.T, name string) *node {
 	return n
 }
 
+func (n *node) exec(program string, args ...string) *exec.Cmd {
+	line := slices.Concat(n.enter, []string{program}, args)
+	return exec.Command(line[0], line[1:]...)
+}
+
 // command runs a command line of a program and returns what it printed, and its exit code.
 func (n *node) command(program string, args ...string) (string, int) {
 	n.t.Helper()
-	cmd := exec.Command(program, append(args, "--dir", n.dir)...)
+	cmd := n.exec(program, append(args, "--dir", n.dir)...)
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
 	if err != nil && !errors.As(err, &exit) {
@@ -74,6 +81,19 @@ func (n *node) refused(text, program string, args ...string) {
 	}
 }
 
+// invite returns the token with which another machine joins.
+func (n *node) invite(program string) string {
+	n.t.Helper()
+	var invitation struct {
+		Token string `json:"token"`
+	}
+	out, err := n.exec(program, "node", "invite", "--json", "--dir", n.dir).Output()
+	if err := errors.Join(err, json.Unmarshal(out, &invitation)); err != nil {
+		n.t.Fatal(err)
+	}
+	return invitation.Token
+}
+
 func (n *node) start(program string) {
 	n.t.Helper()
 	log, err := os.OpenFile(n.dir+".log", os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o644)
@@ -81,7 +101,7 @@ func (n *node) start(program string) {
 		n.t.Fatal(err)
 	}
 	n.log = log
-	n.proc = exec.Command(program, "serve", "--dir", n.dir)
+	n.proc = n.exec(program, "serve", "--dir", n.dir)
 	n.proc.Stdout, n.proc.Stderr = log, log
 	n.proc.SysProcAttr = &syscall.SysProcAttr{Credential: n.user}
 	if err := n.proc.Start(); err != nil {
@@ -104,22 +124,25 @@ type status struct {
 	Level    int      `json:"feature_level"`
 	Notices  []advice `json:"notices"`
 	Problems []advice `json:"problems"`
+	Volumes  []volume `json:"volumes"`
 	Nodes    []struct {
 		Name  string `json:"name"`
 		State string `json:"state"`
 	} `json:"nodes"`
 }
 
+type volume struct {
+	Health string `json:"health"`
+}
+
 type advice struct {
-	Key string `json:"key"`
-	Do  string `json:"do"`
+	Key  string `json:"key"`
+	What string `json:"what"`
+	Do   string `json:"do"`
 }
 
 // notice returns the advice of the notice with the given key, or "".
 func (s *status) notice(key string) string { return adviceOn(key, s.Notices) }
-
-// problem does the same for a problem.
-func (s *status) problem(key string) string { return adviceOn(key, s.Problems) }
 
 func adviceOn(key string, all []advice) string {
 	for _, a := range all {
@@ -144,7 +167,7 @@ func (s *status) up() (n int) {
 func (n *node) await(program, what string, wanted func(*status) bool) {
 	n.t.Helper()
 	wait.NoError(n.t, func() error {
-		out, _ := exec.Command(program, "status", "--json", "--dir", n.dir).Output()
+		out, _ := n.exec(program, "status", "--json", "--dir", n.dir).Output()
 		var s status
 		if json.Unmarshal(out, &s) == nil && wanted(&s) {
 			return nil

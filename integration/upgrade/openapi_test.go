@@ -12,21 +12,14 @@ import (
 	"clade/integration/need"
 )
 
-const (
-	oasdiff = "github.com/oasdiff/oasdiff@v1.39.0"
-	// firstDescribedLevel is that of the first release with an OpenAPI description.
-	firstDescribedLevel = 11
-)
+const oasdiff = "github.com/oasdiff/oasdiff@v1.39.0"
 
 // TestTheAPIStaysCompatible compares the descriptions that running nodes serve.
 func TestTheAPIStaysCompatible(t *testing.T) {
 	t.Parallel()
 	skipIfShort(t)
 	now := describeAPI(t, need.Clade(t))
-	for _, r := range releases {
-		if r.level < firstDescribedLevel {
-			continue
-		}
+	for _, r := range rolling {
 		t.Run(r.name, func(t *testing.T) {
 			if err := compareAPIs(t, describeAPI(t, fromHistory(t, r.program)), now); err != nil {
 				t.Error(err)

@@ -35,10 +35,10 @@ func programs(t testing.TB, release func() (string, error)) (before, now string)
 	return fromHistory(t, release), need.Clade(t)
 }
 
-// TestEveryReleaseBuilds also fills the cache. CI runs it early, so that no lab waits for a build.
-func TestEveryReleaseBuilds(t *testing.T) {
+// TestPreviousReleasesBuild also fills the cache. CI runs it early, so that no lab waits for a build.
+func TestPreviousReleasesBuild(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range rolling {
 		if err := run("", fromHistory(t, r.program), "version"); err != nil {
 			t.Errorf("%s: %v", r.name, err)
 		}

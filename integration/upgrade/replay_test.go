@@ -17,7 +17,7 @@ import (
 // byte for byte, at all feature levels that it knows.
 func TestBothReleasesAgree(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range rolling {
 		t.Run(r.name, func(t *testing.T) {
 			cmd := exec.Command(buildReplay(t, r))
 			cmd.Stdin = histories(t, r.level)

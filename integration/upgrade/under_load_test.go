@@ -28,12 +28,12 @@ import (
 // keptSlot is the slot of a volume that nothing is written to while the cluster is upgraded.
 const keptSlot = 4
 
-// TestUpgradeUnderLoad upgrades one node from each earlier release, downgrades it again, and then
+// TestUpgradeUnderLoad upgrades one node from the last two releases, downgrades it again, and then
 // performs a full rolling upgrade. Meanwhile initiators read, write, reserve, set masks and race
 // for config strings. Package torture describes the checks.
 func TestUpgradeUnderLoad(t *testing.T) {
 	t.Parallel()
-	for _, r := range releases {
+	for _, r := range rolling {
 		t.Run(r.name, func(t *testing.T) {
 			t.Parallel()
 			before, now := programs(t, r.program)
@@ -102,7 +102,6 @@ func (u *upgrading) work(ctx context.Context) error {
 		u.checkNewFeaturesAreRefused,
 		u.finish,
 		u.useNewFeatures,
-		// After this restart, the nodes authenticate each other only by their keys.
 		func(ctx context.Context) error { return u.install(ctx, "n2", u.now) },
 	} {
 		if err := step(ctx); err != nil {
@@ -265,7 +264,7 @@ func (u *upgrading) finish(ctx context.Context) error {
 type kept struct {
 	in, out *initiator.Client // with and without the reservation
 	sum     [sha256.Size]byte
-	oldSum  [sha256.Size]byte // of the snapshot that the previous release took, if it could
+	oldSum  [sha256.Size]byte // of the snapshot that the previous release took
 }
 
 const keptBytes = 8 << 20

@@ -11,11 +11,11 @@ import (
 	"clade/integration/need"
 )
 
-// The previous release ran as root, and its unit keeps working. With the packaged unit, systemd
+// A node may have run as root, and such a unit keeps working. With the packaged unit, systemd
 // hands the directory to the user clade, and status explains what to do about a disk file outside
 // it.
 func TestRootsDirectoryGetsAUser(t *testing.T) {
-	before, now := programs(t, Former)
+	before, now := programs(t, Newest)
 	need.Root(t, "to run a node as another user")
 	const nobody = 65534
 	n := newNode(t, "n1")

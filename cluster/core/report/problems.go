@@ -44,6 +44,11 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 		return
 	}
 	defer out.nameSubjects()
+	if w.Outdated {
+		w.nodeProblems(out)
+		w.outdatedProblem(out)
+		return
+	}
 	if w.restProblems(out) {
 		return
 	}

@@ -92,7 +92,6 @@ type Options struct {
 
 	Stats   func(disk string) runner.Stats
 	Propose func(context.Context, membership.Body) (wire.AdminReply, error) // commits a command
-	Raise   func(ctx context.Context, level int) error                      // raises the cluster's feature level
 	Cut     func(raid.NodeID)                                               // breaks the connection to a node
 	Mesh    *mesh.Mesh
 

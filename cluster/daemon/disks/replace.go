@@ -45,10 +45,7 @@ func (m *Manager) awaitReplaceable(ctx context.Context, q *AddRequest, dev devic
 			return c, err
 		}
 	}
-	if len(c.GiveUp) == 0 || q.DryRun {
-		return c, nil
-	}
-	return c, m.opt.Raise(ctx, membership.LevelOf(&c))
+	return c, nil
 }
 
 // replaceable returns the command to replace a disk. With a refusal it returns how long it may take until the reason disappears. It is called before
@@ -80,8 +77,8 @@ func (m *Manager) replaceable(ctx context.Context, q *AddRequest, room uint64) (
 		}
 		trial := c
 		trial.Node, trial.UUID, trial.CapacityMiB = m.opt.ID.Node, membership.UUID(uuid.New()), room
-		if _, terr := membership.LevelFor(s.Clone(), &trial); terr != nil {
-			err = refusal.New(m.previousNodeAdvice(s, row, terr), "%v", terr)
+		if _, r := s.DryRun(&trial); r.Err != nil {
+			err = refusal.New(m.previousNodeAdvice(s, row, r.Err), "%v", r.Err)
 		}
 	})
 	if ierr != nil { // the core may still write the other results
