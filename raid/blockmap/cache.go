@@ -27,7 +27,15 @@ func (b *block) entry(i uint64) entry {
 }
 
 // stored returns an entry as it is on disk. Only moves may use it.
-func (b *block) stored(i uint64) entry      { return entry(binary.LittleEndian.Uint64(b.data[8*i:])) }
+func (b *block) stored(i uint64) entry {
+	e := entry(b.raw(i))
+	if (e | sealBit).lost() {
+		return e | sealBit
+	}
+	return e &^ sealBit
+}
+
+// setEntry overwrites the entry's bit of the seal too: see Map.store.
 func (b *block) setEntry(i uint64, e entry) { binary.LittleEndian.PutUint64(b.data[8*i:], uint64(e)) }
 
 func (b *block) bit(i uint64) bool { return b.data[i/8]>>(i%8)&1 != 0 }

@@ -67,6 +67,8 @@ func (c *change) request(fx *Effects) (io raid.IO) {
 func (m *Map) commit(o *op) {
 	c := &m.change
 	m.head.changes++
+	m.Snapshots.expireForgotten()
+	m.Snapshots.Sweep.mirror()
 	m.alloc.counter.updateHints()
 	m.head.parts = max(m.head.parts, uint32(m.space.usable()))
 	b := m.cache.put(m.cfg.Home, nil)

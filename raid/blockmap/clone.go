@@ -16,6 +16,7 @@ import (
 type Origin struct {
 	Blocks uint64 // size of the snapshot
 	Strict bool   // the volume does not trust its lease, so its disks confirm inherited reads too
+	Pinned bool   // the snapshot is kept for the clone, because no flatten has been reported as complete
 }
 
 // cloneHead is the clone's region of the head.
@@ -73,6 +74,7 @@ func (c *Clone) locate(l uint64) (s source, ok bool) {
 		leaf, _ := p[m.shape.levels-1].place()
 		s.baseLeaf = m.cache.get(leaf)
 	}
+	s.lost = p[m.shape.levels].lost()
 	return s, ok
 }
 
@@ -81,6 +83,9 @@ func (c *Clone) unlink(leaf *block, l uint64) {
 	leaf.setEntry(c.m.shape.index(c.m.shape.levels-1, l), 0)
 	c.m.change.touch(leaf)
 }
+
+// abandonFlatten makes the clone inherit from its parent again, and leaks the copies.
+func (c *Clone) abandonFlatten() { c.m.head.clone.cursor, c.m.head.clone.base = 0, 0 }
 
 // inheritance is what a request has received from the parent, and whether it waits for more.
 type inheritance struct {

@@ -209,7 +209,7 @@ func (s *Sweep) order(token uint64) error {
 // canSpare reports whether an optional move can run without making a host wait for space. A thick
 // volume without snapshots must always find some. Each move frees as much as it takes.
 func (a *allocator) canSpare() bool {
-	return a.free()-int64(a.shape.moveBlocks) >= a.shape.spareBlocks
+	return a.free()-int64(a.shape.moveBlocks+len(a.space.held)) >= a.shape.spareBlocks
 }
 
 // sparing returns a search for the blocks of an optional move.

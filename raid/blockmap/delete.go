@@ -111,6 +111,9 @@ func (k *Keeper) step() bool {
 	if idle, ok := k.m.Clone.discardCopies(); !idle {
 		return ok
 	}
+	if k.noteMarks() {
+		return true
+	}
 	if k.m.head.deleting == 0 {
 		s := k.next()
 		if s == nil {
@@ -122,7 +125,7 @@ func (k *Keeper) step() bool {
 		return true
 	}
 	s := &k.table[k.slot(k.m.head.deleting)]
-	if k.marking || k.m.readers[s.Gen] > 0 {
+	if k.marking || k.m.readers[s.Gen] > 0 || !k.markIsDurable() {
 		k.steps = false
 		return true
 	}
@@ -138,6 +141,7 @@ func (k *Keeper) step() bool {
 	k.m.head.cursor = to
 	if to >= k.m.shape.end(0, 0) {
 		k.remove(s)
+		k.thaw()
 	}
 	for _, x := range gone {
 		if k.m.alloc.release(x.place); x.baseLeaf != nil {
@@ -161,7 +165,8 @@ type unused struct {
 func (k *Keeper) onlyIn(s *Snapshot) (gone []unused, to uint64, d *difference) {
 	pages := map[uint64]bool{}
 	size := &k.m.shape
-	d = &difference{m: k.m, from: k.m.head.cursor, floor: s.Parent, maps: size.stepMaps, full: func() bool { return len(pages) >= size.stepPages }}
+	d = &difference{m: k.m, from: k.m.head.cursor, floor: max(s.Parent, k.m.head.mend.frozen), maps: size.stepMaps,
+		full: func() bool { return len(pages) >= size.stepPages }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
 		x := unused{d.named(depth, l, mine), l}
 		if !x.has || (x.baseLeaf != nil && k.m.space.stuck[x.baseLeaf.place]) {
@@ -209,6 +214,7 @@ func (k *Keeper) remove(s *Snapshot) {
 		k.m.head.parent, k.m.head.written = parent, k.m.head.written+s.Blocks
 	}
 	k.m.head.deleting, k.m.head.below, k.m.head.cursor = 0, 0, 0
+	delete(k.marks.durableNs, gen)
 	i := k.slot(gen)
 	k.table[i] = Snapshot{}
 	k.tabled(i)

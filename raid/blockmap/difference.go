@@ -47,14 +47,15 @@ func (d *difference) tree(depth int, l uint64, mine, theirs entry) bool {
 			return true
 		}
 		for i := range uint64(1) << s.fanBits {
-			var x, y entry
+			first := l + i<<s.bits(depth+1)
+			x, y := d.m.implied(mine, first), d.m.implied(theirs, first)
 			if a != nil {
 				x = a.entry(i)
 			}
 			if b != nil {
 				y = b.entry(i)
 			}
-			if !d.tree(depth+1, l+i<<s.bits(depth+1), x, y) {
+			if !d.tree(depth+1, first, x, y) {
 				return false
 			}
 		}

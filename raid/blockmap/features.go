@@ -17,11 +17,13 @@ const (
 	atClone       = 256
 	atReplication = 512
 	atMove        = 1024
+	atSealedFrom  = 3064
 	atSweep       = 3072 // from here on, the head holds only hints, which need no feature
 )
 
 // featureRegions lists where each feature's region begins and ends. The index is its bit.
-var featureRegions = [...][2]int{{atClone, atReplication}, {atReplication, atMove}, {atMove, atSweep}}
+var featureRegions = [...][2]int{{atClone, atReplication}, {atReplication, atMove}, {atMove, atSealedFrom},
+	{atSealedFrom, atSweep}}
 
 // featuresUsed returns the mask of the regions of an encoded head that are not all zeros.
 func featuresUsed(b []byte) (mask uint32) {

@@ -45,6 +45,9 @@ func (m *Map) nextData(root entry, within Range) Range {
 		for depth < s.levels-1 && p[depth] != 0 {
 			depth++
 		}
+		if p[depth].lost() {
+			return leaf
+		}
 		if place, mapped := p[depth].place(); mapped {
 			if r := s.dataIn(m.loader.block(place), leaf); r.From < r.To {
 				return r

@@ -95,9 +95,13 @@ func (c *Clone) CancelFlatten(token uint64) {
 }
 
 // oldestRoot returns the root of the tree from which all others descend, so none of them inherits a
-// block that it does not. A tree that is being freed does not count.
+// block that it does not. A tree that is being freed does not count. Frozen trees have no reliable
+// order, so all blocks then count as inherited.
 func (c *Clone) oldestRoot() entry {
 	k := &c.m.Snapshots
+	if c.m.head.mend.frozen != 0 {
+		return 0
+	}
 	for i := range k.table[:c.m.head.tables*perTable] {
 		switch s := &k.table[i]; {
 		case s.Gen == 0 || s.Parent != 0:

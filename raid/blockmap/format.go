@@ -43,7 +43,7 @@ func zeros(gen uint32) entry { return entry(uint64(gen) << 40) }
 // lostPlace is beyond any volume. Only a salvage stores it, so it needs feature level 16.
 const lostPlace = 1<<40 - 2
 
-// lost reports whether the location of e's data was in a leaf that a salvage has lost.
+// lost reports whether a salvage has lost the location of e's data, or of all data below e.
 func (e entry) lost() bool { return e&(1<<40-1) == lostPlace+1 }
 
 func (e entry) gen() uint32 { return uint32(e >> 40) }
@@ -76,9 +76,8 @@ type head struct {
 	takenMs  int64  // when the last scheduled snapshot was taken, deleted or not
 	trend    trend
 	parts    uint32 // parts of the pool that may hold blocks
-	mended   uint32 // Config.Salvages when the map was last mended
 	revoked  revocation
-	lost     lostBlocks
+	mend     mendHead
 	clone    cloneHead
 	link     Link
 	move     moveRecord
@@ -169,10 +168,8 @@ func (h *head) encode(b []byte, c *Config) {
 	le.PutUint64(b[atTakenMs:], uint64(h.takenMs))
 	le.PutUint32(b[atTables:], h.tables)
 	le.PutUint32(b[atParts:], h.parts)
-	le.PutUint32(b[atMended:], h.mended)
+	h.mend.encode(b)
 	h.revoked.encode(b[atRevoked:])
-	le.PutUint64(b[atLost:], h.lost.live)
-	b[atLost+8] = byteOf(h.lost.ever)
 	h.trend.encode(b[atTrend:])
 	h.move.encode(b[atMove:])
 	h.sweep.encode(b[atSweep:])
@@ -186,7 +183,8 @@ func (h *head) decode(b []byte, c *Config) error {
 	le := binary.LittleEndian
 	if isZero(b) {
 		*h = head{gen: 1, copying: Copy{ID: c.CopyOf, Discarded: c.CopyOf != [16]byte{}}}
-		h.clone.blocks, h.mended, h.revoked.salvages = c.Origin.Blocks, c.Salvages, c.Salvages
+		h.clone.blocks, h.mend.salvages, h.revoked.salvages = c.Origin.Blocks, c.Salvages, c.Salvages
+		h.mend.sealedFrom = uint32(byteOf(c.Seals))
 		return nil
 	}
 	if [8]byte(b) != magic || !featuresKnown(b) ||
@@ -204,9 +202,8 @@ func (h *head) decode(b []byte, c *Config) error {
 	h.copying = Copy{ID: [16]byte(b[atCopyID:]), Base: [16]byte(b[atCopyBase:]), Done: le.Uint64(b[atCopyDone:]),
 		Discarded: b[atCopyDiscarded] == 1}
 	h.missed, h.takenMs, h.tables = le.Uint64(b[atMissed:]), int64(le.Uint64(b[atTakenMs:])), le.Uint32(b[atTables:])
-	h.mended = le.Uint32(b[atMended:])
+	h.mend.decode(b)
 	h.revoked.decode(b[atRevoked:], h)
-	h.lost = lostBlocks{live: le.Uint64(b[atLost:]), ever: b[atLost+8] == 1}
 	h.trend.decode(b[atTrend:])
 	h.link.decode(b[atReplication:])
 	if h.clone.decode(b[atClone:]); c.Origin.Blocks != 0 && c.Origin.Blocks != h.clone.blocks {

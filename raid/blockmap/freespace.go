@@ -25,6 +25,7 @@ type freeSpace struct {
 	pool   int64   // blocks of the pool for data and for blocks of the map
 	rest   resting
 	stuck  map[uint64]bool // blocks that cannot be written now (V13)
+	held   map[uint64]bool // free blocks that moves still need: see durable.go
 	vacate vacating
 
 	index         pageIndex
@@ -36,7 +37,8 @@ type freeSpace struct {
 }
 
 func newFreeSpace(cfg *Config, s *shape) freeSpace {
-	r := freeSpace{cfg: cfg, shape: s, stuck: map[uint64]bool{}, rest: resting{blocks: map[uint64]uint64{}}}
+	r := freeSpace{cfg: cfg, shape: s, stuck: map[uint64]bool{}, held: map[uint64]bool{},
+		rest: resting{blocks: map[uint64]uint64{}}}
 	from, pages := uint64(0), 0
 	for i, end := range cfg.Parts {
 		n := (end - from + s.pageBits - 1) / s.pageBits

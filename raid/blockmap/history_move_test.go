@@ -110,8 +110,8 @@ func (r *run) addressIn(mv *move) int {
 
 // finishMove returns the space that an unfinished move holds.
 func (r *run) finishMove() {
-	for n := 0; len(r.committedHead().move.blocks) > 0; n++ {
-		if n == 100 {
+	for n := 0; len(r.committedHead().move.blocks) > 0 || r.m.Snapshots.Sweep.waits(); n++ {
+		if n == 1000 {
 			panic("a move cannot be finished")
 		}
 		r.sweep(r.m.Snapshots.Sweep.Finish)

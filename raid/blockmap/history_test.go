@@ -118,6 +118,7 @@ func newRun(seed int64) *run {
 	if seed >= firstClone {
 		r.makeClone()
 	}
+	r.cfg.Seals, r.cfg.DurableNs = seed%2 == 1, 12*(seed%4/3)
 	r.choose()
 	r.takeover()
 	if pool > logical+treeMaps+50 && rnd.IntN(2) == 0 {
@@ -147,6 +148,7 @@ func (r *run) takeover() {
 
 // turn carries requests and answers between the map and its owner.
 func (r *run) turn() {
+	r.clockNs++
 	for n := 0; ; n++ {
 		if n == 10000 {
 			panic("map and owner ask each other forever")

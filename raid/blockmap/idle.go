@@ -5,7 +5,7 @@ func (m *Map) Idle() bool {
 	k, fx := &m.Snapshots, m.fx
 	fetching := m.head.clone.dependent() && len(m.Clone.fetches.recent) > 0
 	return m.known && !m.needsMend() && !fetching && !k.Deleting() && !k.advanced && !k.Sets.holding &&
-		len(m.cache.ring) <= m.cache.limit &&
+		len(m.cache.ring) <= m.cache.limit && !k.Sweep.waits() &&
 		len(m.ops.unused) == len(m.ops.list) && len(m.waiting)+len(k.jobs)+len(m.space.rest.blocks) == 0 &&
 		len(fx.Requests)+len(fx.Done)+len(fx.Results)+len(fx.Fetches) == 0
 }

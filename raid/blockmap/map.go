@@ -17,6 +17,8 @@ type Config struct {
 	Origin      Origin   // of a clone, even after it was flattened
 	Blocks      uint64   // the volume's size, as hosts see it
 	Salvages    uint32   // as in raid.Volume: see mend.go
+	Seals       bool     // see AllowSeals
+	DurableNs   int64    // how long drives may lose committed writes: see durable.go
 
 	// Written is the owner's method of that name: it says which home blocks may hold data. If it is
 	// nil, all of them may.
@@ -250,6 +252,7 @@ func (m *Map) loadHead() bool {
 		return false
 	}
 	m.known = true
+	m.startSealing()
 	return true
 }
 
@@ -268,7 +271,7 @@ func (m *Map) forget() {
 	m.cache.clear()
 	m.known, m.rolling, m.Snapshots.table, m.Snapshots.marking = false, 0, nil, false
 	m.loader.forget()
-	m.Snapshots.mender = mender{}
+	m.Snapshots.mender, m.Snapshots.marks = mender{}, deletionMarks{}
 	clear(m.nonzero[:])
 	m.Snapshots.Sweep.forget()
 	m.space.forgetCounts()

@@ -1,90 +1,117 @@
 package blockmap
 
 import (
-	"slices"
+	"encoding/binary"
 
 	"clade/raid"
 )
 
-// After a salvage (docs/dev/power-cuts.md), the blocks of the map may be from different moments.
-// The map is then mended before its first request, to keep the damage from spreading to later
-// writes:
+// After a salvage (docs/dev/power-cuts.md), each block of the volume may be from any moment of the
+// lost seconds, or unreadable. The map is then mended before its first request:
 //
-//   - Every block that a tree names is marked as allocated (MEND_BITMAP). Blocks may leak.
-//   - Snapshots that are newer than the head are dropped, and the head's generation rises above
-//     that of every entry (MEND_TABLE). mend_table.go also ends interrupted deletions.
-//   - If the live tree names a block that was never stored, the entry returns to that of the newest
-//     snapshot, of which the lost block was a copy (MEND_TREE).
-//   - An unreadable leaf that only the live tree uses is replaced by one whose entries are marked
-//     as lost (MEND_LEAF). Reading those blocks still fails, but they can be written again.
+//   - Snapshots that are newer than the head are dropped (MEND_TABLE).
+//   - An entry that names a tree block which was never stored returns to the entry of which that
+//     block was a copy (MEND_TREE). If that is not certain, or the block is unreadable, the entry
+//     is marked as lost (MEND_UNKNOWN). Reading below it fails until hosts write there again.
+//   - Every block that a tree names is marked as allocated (MEND_BITMAP), also the home blocks
+//     that the live tree names by having no entry (MEND_HOME).
 //   - A block may have been freed and allocated again, so that the live tree names it twice. A
-//     second walk marks those data entries as lost, or their writes would overwrite each other
-//     (MEND_TWICE).
+//     second walk marks those data entries as lost (MEND_TWICE).
+//   - A flatten that has not been reported as complete starts again (MEND_FLATTEN).
+//   - All existing blocks are frozen: see freeze.go.
 //
-// Other unreadable tree blocks are skipped, with all blocks below them. The head counts the logical
-// blocks that the live tree has lost. Some lost deletions of snapshots are not detected; see
-// docs/dev/power-cuts.md.
+// durable.go keeps the lost seconds from affecting blocks that no host wrote.
 
 const (
 	mendEntriesMax     = 1 << 14 // per turn
-	mendChangedMax     = 32      // bitmap blocks in a commit
+	mendChangedMax     = 32      // blocks in a commit
 	lostGenerationsMax = 64      // that may have begun after the head was written
 )
+
+// mendHead is what the head stores for salvages. Only sealedFrom is a feature: see features.go.
+type mendHead struct {
+	salvages   uint32 // Config.Salvages when the map was last mended
+	sealedFrom uint32 // the first generation whose tree blocks have seals; 0: none has
+	frozen     uint32 // blocks of this and older generations are frozen; 0: none is
+	forgotten  uint32 // a tree of up to this generation may have been freed in the last seconds
+
+	lost     uint64 // logical blocks of the live tree that are lost
+	lostEnd  uint64 // an inner entry that is lost covers only the logical blocks below this
+	everLost bool   // so snapshots may have lost blocks too
+	recounts bool   // the live tree has been replaced, and has yet to be walked
+}
+
+func (h *mendHead) encode(b []byte) {
+	le := binary.LittleEndian
+	le.PutUint32(b[atMended:], h.salvages)
+	le.PutUint32(b[atSealedFrom:], h.sealedFrom)
+	le.PutUint64(b[atLost:], h.lost)
+	b[atLost+8], b[atLost+9] = byteOf(h.everLost), byteOf(h.recounts)
+	le.PutUint64(b[atLost+16:], h.lostEnd)
+	le.PutUint32(b[atLost+24:], h.frozen)
+	le.PutUint32(b[atLost+28:], h.forgotten)
+}
+
+func (h *mendHead) decode(b []byte) {
+	le := binary.LittleEndian
+	*h = mendHead{salvages: le.Uint32(b[atMended:]), sealedFrom: le.Uint32(b[atSealedFrom:]),
+		lost: le.Uint64(b[atLost:]), everLost: b[atLost+8] == 1, recounts: b[atLost+9] == 1,
+		lostEnd: le.Uint64(b[atLost+16:]), frozen: le.Uint32(b[atLost+24:]), forgotten: le.Uint32(b[atLost+28:])}
+}
+
+// setLiveTree makes another tree the live one. A mend then counts its lost blocks, and looks for
+// blocks that it names twice (MEND_RECOUNT).
+func (h *head) setLiveTree(parent uint32, root entry) {
+	h.parent, h.root = parent, root
+	h.mend.recounts = h.mend.everLost || h.mend.frozen != 0
+}
 
 // mender is the position of a depth-first walk over all trees.
 type mender struct {
 	started bool
-	pending []mendItem      // a stack
-	visited map[uint64]bool // tree blocks; snapshots share most of them
-	// The loader remembers a failed read for one turn only, and an entry may need two blocks.
+	pending []mendItem            // a stack
+	visited map[treePosition]bool // snapshots share most tree blocks
+	// The loader remembers a failed read for one turn only, and an entry may need several blocks.
 	unreadable map[uint64]bool
 	lost       uint64 // logical blocks of the live tree
+	marked     bool   // an entry of any tree was marked as lost
 
 	named  []uint64        // a bit for each block that the live tree names; nil in the second walk
 	shared map[uint64]bool // the blocks that it names twice
 }
 
-// lostBlocks counts the logical blocks whose location a salvage has lost.
-type lostBlocks struct {
-	live uint64
-	ever bool // so snapshots may have some too
-}
-
-// setLiveTree makes another tree the live one. The next mend counts its lost blocks (MEND_RECOUNT).
-func (h *head) setLiveTree(parent uint32, root entry) {
-	h.parent, h.root = parent, root
-	if h.lost.ever {
-		h.mended = 0
-	}
-}
-
-// mendItem is an entry that has yet to be visited. It covers the logical blocks from l on.
-type mendItem struct {
+// treePosition is an entry at a depth. It covers the logical blocks from l on.
+type treePosition struct {
 	e     entry
 	depth int
 	l     uint64
-	live  bool   // it is in the live tree
-	owned bool   // and no snapshot shares the tree block that holds it
-	above uint64 // the tree block that holds it, unless it is a root
+}
 
-	base      bool      // it is in a clone's base tree
-	childless *Snapshot // the snapshot whose tree it is in, if that has no successor
+// mendItem is an entry that has yet to be visited.
+type mendItem struct {
+	treePosition
+
+	above    uint64 // the tree block that holds it, unless it is a root
+	snapshot uint32 // whose tree it is in; 0: the live volume's
+	base     bool   // it is in a clone's base tree, which is a part of the live volume
 }
 
 // SetSalvages updates Config.Salvages. It has to be current before the owner admits requests.
 func (m *Map) SetSalvages(n uint32) { m.cfg.Salvages = n }
 
-// needsMend reports whether the head is from before the last salvage.
-// Recovered cluster metadata may know of no salvage although the head does.
+// salvaged reports whether the head is from before the last salvage. Recovered cluster metadata
+// may know of no salvage although the head does.
+func (m *Map) salvaged() bool { return m.cfg.Salvages > 0 && m.head.mend.salvages != m.cfg.Salvages }
+
 func (m *Map) needsMend() bool {
-	return m.known && m.cfg.Salvages > 0 && m.head.mended != m.cfg.Salvages && !m.readOnly()
+	return m.known && (m.salvaged() || m.head.mend.recounts) && !m.readOnly()
 }
 
 // mend does one turn's work. An owner that ends before the last commit leaves all of it to the
 // next.
 func (m *Map) mend() {
-	wanted := m.known || len(m.waiting)+len(m.Snapshots.jobs) > 0
-	if m.cfg.Salvages == 0 || !wanted || !m.admits || !m.loadHead() || !m.needsMend() {
+	wanted := m.known || (m.cfg.Salvages > 0 && len(m.waiting)+len(m.Snapshots.jobs) > 0)
+	if !wanted || !m.admits || !m.loadHead() || !m.needsMend() {
 		return
 	}
 	w := &m.Snapshots.mender
@@ -94,22 +121,19 @@ func (m *Map) mend() {
 	}
 	m.change.begin()
 	if !w.started {
-		m.mendTable()
-		m.startMend(map[uint64]bool{})
-		w.named = make([]uint64, m.cfg.Parts[len(m.cfg.Parts)-1]/64+1)
+		m.startMend()
 	}
 	for n := 0; len(w.pending) > 0 && n < mendEntriesMax && len(m.change.blocks) < mendChangedMax; n++ {
 		if !m.mendNext() {
 			break
 		}
 		if len(w.pending) == 0 && w.named != nil && len(w.shared) > 0 {
-			m.startMend(w.shared)
+			*w = mender{started: true, visited: map[treePosition]bool{}, unreadable: w.unreadable,
+				shared: w.shared, pending: m.liveRoots()}
 		}
 	}
 	if len(w.pending) == 0 {
-		m.head.lost = lostBlocks{live: w.lost, ever: m.head.lost.ever || w.lost > 0}
-		m.head.mended, m.Snapshots.mender = m.cfg.Salvages, mender{}
-		m.head.revoke(m.cfg.Salvages)
+		m.endMend()
 	} else if len(m.change.blocks) == 0 {
 		return
 	}
@@ -118,95 +142,165 @@ func (m *Map) mend() {
 	m.commit(o)
 }
 
-func (m *Map) startMend(shared map[uint64]bool) {
-	m.Snapshots.mender = mender{started: true, visited: map[uint64]bool{}, unreadable: map[uint64]bool{},
-		shared: shared, pending: []mendItem{{e: m.head.clone.base, base: true}}}
-	// The walk begins with the last root. Childless snapshots come second, because checkChildless
-	// sees only those tree blocks that no earlier tree has visited.
-	var childless []mendItem
-	w := &m.Snapshots.mender
-	for _, s := range m.Snapshots.table {
-		switch {
-		case s.Gen == 0 || s.Gen == m.head.deleting: // that tree names blocks that were freed
-		case m.Snapshots.successors(&s) == 0:
-			childless = append(childless, mendItem{e: s.root, childless: &s})
-		default:
-			w.pending = append(w.pending, mendItem{e: s.root})
+func (m *Map) liveRoots() []mendItem {
+	return []mendItem{{treePosition: treePosition{e: m.head.clone.base}, base: true},
+		{treePosition: treePosition{e: m.head.root}}}
+}
+
+// startMend plans the first walk. That begins with the live tree, so none of its blocks is skipped
+// as visited.
+func (m *Map) startMend() {
+	k, h := &m.Snapshots, &m.head
+	w := &k.mender
+	*w = mender{started: true, visited: map[treePosition]bool{}, unreadable: map[uint64]bool{},
+		shared: map[uint64]bool{}, named: make([]uint64, m.cfg.Parts[len(m.cfg.Parts)-1]/64+1)}
+	if m.salvaged() {
+		h.mend.lostEnd = max(h.mend.lostEnd, m.cfg.Blocks)
+		if m.cfg.Origin.Pinned || h.clone.cancelled() {
+			m.Clone.abandonFlatten()
+		}
+		for _, x := range h.move.blocks { // the move ends by freeing them, so they must be allocated
+			if m.allocatable(x.source()) {
+				w.pending = append(w.pending, mendItem{treePosition{x.from, m.shape.levels, 0}, 0, h.gen, false})
+			}
+		}
+		for i := range k.table {
+			switch s := &k.table[i]; {
+			case s.Gen >= h.gen:
+				*s = Snapshot{}
+				k.tabled(i)
+			case s.Gen != 0 && s.Flags&Deleted == 0 && s.Gen != h.deleting:
+				w.pending = append(w.pending, mendItem{treePosition: treePosition{e: s.root}, snapshot: s.Gen})
+			}
 		}
 	}
-	w.pending = append(append(w.pending, childless...), mendItem{e: m.head.root, live: true})
+	w.pending = append(w.pending, m.liveRoots()...)
+}
+
+func (m *Map) endMend() {
+	h, w := &m.head.mend, &m.Snapshots.mender
+	if m.salvaged() {
+		m.Snapshots.freeze()
+		m.head.revoke(m.cfg.Salvages)
+		h.salvages = m.cfg.Salvages
+	}
+	h.lost, h.everLost, h.recounts = w.lost, h.everLost || w.lost > 0 || w.marked, false
+	*w = mender{}
+	m.startSealing()
 }
 
 // mendNext visits one entry. It returns false if a block has to be read first.
 func (m *Map) mendNext() bool {
 	w := &m.Snapshots.mender
-	item := w.pending[len(w.pending)-1]
+	item := &w.pending[len(w.pending)-1]
+	live, isData := item.snapshot == 0, item.depth == m.shape.levels
 	place, named := m.named(item.depth, item.l, item.e)
-	if !m.checkChildless(item) {
-		return false
-	}
-	var children []mendItem
-	isData := item.depth == m.shape.levels
-	if named && isData && item.owned && w.named == nil && w.shared[place] {
-		return m.loseEntry(&w.pending[len(w.pending)-1])
-	}
-	if named && m.plausible(item) && !w.visited[place] {
+	var b *block
+	switch {
+	case item.e.lost():
+		m.countLost(item)
+	case !named:
+		if live && item.e == 0 && item.l < m.cfg.Home && !item.base {
+			return m.mendHome(item)
+		}
+	case !m.allocatable(place), isData && item.e != 0 && w.named == nil && w.shared[place]:
+		return m.replaceEntry(item, lostEntry(item.e))
+	case !isData && w.visited[item.treePosition]:
+	default:
+		var ok bool
+		if !isData {
+			if b, ok = w.load(&m.loader, place); !ok {
+				return false
+			}
+			if b != nil && !m.belongs(b, item.treePosition) {
+				older, ok := m.predecessor(item)
+				return ok && m.replaceEntry(item, older)
+			}
+			if b == nil && m.replacesUnreadable(item) {
+				return m.replaceEntry(item, lostEntry(item.e))
+			}
+		}
 		if !m.markAllocated(place) {
 			return false
 		}
-		if !isData {
-			b, ok := w.load(&m.loader, place)
-			if !ok {
-				return false
-			}
-			if b == nil && item.live {
-				b = m.replaceUnreadable(item)
-			}
-			children = m.childrenOf(item, b)
-			if b != nil && children == nil && item.live {
-				return m.revertEntry(&w.pending[len(w.pending)-1])
-			}
-			w.visited[place] = true
+		if !isData && b == nil {
+			m.countLost(item)
 		}
-		if !item.base {
-			m.head.gen = max(m.head.gen, item.e.gen())
+		if live {
+			w.noteNamed(place)
 		}
 	}
-	if item.live && item.e.lost() {
-		w.lost++
+	parent := *item
+	w.pending = w.pending[:len(w.pending)-1]
+	if b != nil {
+		w.visited[parent.treePosition] = true
+		for i := range uint64(1) << m.shape.fanBits {
+			child := treePosition{b.entry(i), parent.depth + 1, parent.l + i<<m.shape.bits(parent.depth+1)}
+			if child.e != 0 || (live && child.l < m.cfg.Home) {
+				w.pending = append(w.pending, mendItem{child, place, parent.snapshot, parent.base})
+			}
+		}
 	}
-	if item.live && named {
-		w.noteNamed(place)
-	}
-	w.pending = append(w.pending[:len(w.pending)-1], children...)
 	return true
 }
 
+func lostEntry(e entry) entry { return at(e.gen(), lostPlace) }
+
+func (m *Map) allocatable(place uint64) bool {
+	return m.cfg.contains(place) && m.space.allocatable(place)
+}
+
+func (m *Map) countLost(item *mendItem) {
+	if item.snapshot == 0 {
+		end := min(m.shape.end(item.depth, item.l), m.cfg.Blocks)
+		m.Snapshots.mender.lost += end - min(item.l, end)
+	}
+}
+
+// mendHome visits the next part of a range of the live tree whose blocks are all at home. It
+// returns false if a bitmap has to be read first.
+func (m *Map) mendHome(item *mendItem) bool {
+	w := &m.Snapshots.mender
+	page, bitmap, _ := m.space.page(item.l)
+	b, ok := w.load(&m.loader, bitmap)
+	if !ok {
+		return false
+	}
+	_, _, pageEnd := m.space.bounds(page)
+	last := min(m.shape.end(item.depth, item.l), m.cfg.Home)
+	end := min(last, pageEnd, item.l-item.l%homeBlocksPerVisit+homeBlocksPerVisit)
+	for l := item.l; b != nil && l < end; l++ {
+		p := m.space.bitmap(page, b.data)
+		if l, ok = p.nextFree(l, end); !ok {
+			break
+		}
+		m.alloc.flip(l, 1)
+	}
+	for l := item.l; w.named != nil && l < end; l++ {
+		if l%64 == 0 && l+64 <= end && w.named[l/64] == 0 {
+			w.named[l/64], l = ^uint64(0), l+63
+		} else {
+			w.noteNamed(l)
+		}
+	}
+	if item.l = end; end == last {
+		w.pending = w.pending[:len(w.pending)-1]
+	}
+	return true
+}
+
+const homeBlocksPerVisit = 4096
+
 // noteNamed records a block of the live tree during the first walk.
 func (w *mender) noteNamed(place uint64) {
-	if w.isNamed(place) {
+	if w.named == nil {
+		return
+	}
+	word, bit := &w.named[place/64], uint64(1)<<(place%64)
+	if *word&bit != 0 {
 		w.shared[place] = true
 	}
-	if place/64 < uint64(len(w.named)) {
-		w.named[place/64] |= 1 << (place % 64)
-	}
-}
-
-func (w *mender) isNamed(place uint64) bool {
-	return place/64 < uint64(len(w.named)) && w.named[place/64]&(1<<(place%64)) != 0
-}
-
-// loseEntry marks a data entry as lost. It returns false if its leaf has to be read first.
-func (m *Map) loseEntry(item *mendItem) bool {
-	leaf, ok := m.Snapshots.mender.load(&m.loader, item.above)
-	if leaf != nil {
-		item.e = at(m.head.gen, lostPlace)
-		leaf.setEntry(m.shape.index(item.depth-1, item.l), item.e)
-		m.change.touch(leaf)
-		m.head.missed++ // the block stays allocated
-	}
-	item.owned = !ok
-	return ok
+	*word |= bit
 }
 
 // load returns a block of the map, or nil if it is unreadable. ok is false while it is being read.
@@ -221,96 +315,116 @@ func (w *mender) load(l *loader, place uint64) (b *block, ok bool) {
 	return b, b != nil || w.unreadable[place]
 }
 
-// replaceable reports whether lost entries may replace a block of the live tree. A snapshot's leaf
-// stays, because deleting an older snapshot would then free blocks that its other descendants use
-// (MEND_SHARED). So does a leaf of a copy: its lost row is what makes a replica ask for the data
-// again.
-func (m *Map) replaceable(item mendItem) bool {
+// belongs reports whether a block is the tree block that an entry means. Without a seal, only
+// impossible contents show that it is not.
+func (m *Map) belongs(b *block, x treePosition) bool {
+	if m.sealed(x.e) {
+		return b.seal() == m.sealFor(x.e, x.depth, x.l)
+	}
+	isBase := x.e.gen() == baseGen
+	for i := range uint64(1) << m.shape.fanBits {
+		e := b.entry(i)
+		place, placed := e.place()
+		if (placed && !m.allocatable(place)) || (e.gen() > m.head.gen+lostGenerationsMax && !isBase) {
+			return false
+		}
+	}
+	return isBase || !isZero(b.data)
+}
+
+// replacesUnreadable reports whether an entry that names an unreadable tree block is marked as
+// lost, so that hosts can write below it (MEND_LEAF). Earlier releases would take such an entry for
+// zeros. A copy keeps the block, whose lost row is what makes a replica ask for the data again.
+func (m *Map) replacesUnreadable(item *mendItem) bool {
 	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
-	return item.depth == m.shape.levels-1 && !isCopy && m.ownsMap(item.e, item.depth, item.l)
+	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && !isCopy && !item.base
 }
 
-// replaceUnreadable returns a leaf of lost entries in place of an unreadable block of the live
-// tree, or nil if the block has to stay.
-func (m *Map) replaceUnreadable(item mendItem) *block {
-	end := min(m.shape.end(item.depth, item.l), m.cfg.Blocks)
-	blocks := end - min(item.l, end)
-	if !m.replaceable(item) {
-		m.Snapshots.mender.lost += blocks
-		return nil
-	}
-	place, _ := item.e.place()
-	leaf := m.cache.put(place, nil)
-	for i := range blocks {
-		leaf.setEntry(i, at(item.e.gen(), lostPlace))
-	}
-	m.change.touch(leaf)
-	m.head.missed++ // its data blocks stay allocated
-	return leaf
-}
-
-// revertEntry replaces an entry of the live tree with the newest other one that an ancestor has in
-// its position. It returns false if a block has to be read first.
-func (m *Map) revertEntry(item *mendItem) bool {
+// replaceEntry stores another entry, which the next visit examines. It returns false if the block
+// above has to be read first.
+func (m *Map) replaceEntry(item *mendItem, e entry) bool {
 	k := &m.Snapshots
-	if k.lacks(m.head.parent) && m.treatAsUnreadable(*item) { // the table is unreadable
-		return true
-	}
-	// The block above comes first. If the walk ends at an unreadable block and this one is
-	// unreadable too, the other order would read them alternately and forever.
-	var above *block
-	if item.depth > 0 {
-		if above = m.loader.block(item.above); above == nil {
-			item.live = !m.loader.unreadable()
-			return !item.live
-		}
-	}
-	older := entry(0)
-	for gen := m.head.parent; gen != 0 && k.slot(gen) >= 0; gen = k.table[k.slot(gen)].Parent {
-		if gen == m.head.deleting {
-			continue
-		}
-		root := k.table[k.slot(gen)].root
-		if path, _ := m.walkTo(root, item.l, item.depth); path[item.depth] == item.e {
-			continue // this snapshot shares the block, whose entries lead anywhere
-		}
-		path, ok := m.walk(root, item.l)
+	switch {
+	case item.depth > 0:
+		above, ok := k.mender.load(&m.loader, item.above)
 		if !ok {
-			if !m.loader.unreadable() {
-				return false
-			}
-			if m.treatAsUnreadable(*item) {
-				return true
-			}
-			// The older entry serves even if a block at or below it is unreadable (MEND_BELOW).
-			if path[item.depth] == 0 {
-				item.live = false
-				return true
-			}
+			return false
 		}
-		older = path[item.depth]
-		break
+		if above == nil { // it was readable a moment ago
+			e = lostEntry(e)
+			break
+		}
+		m.store(above, m.shape.index(item.depth-1, item.l), e)
+	case item.base:
+		m.head.clone.base = e
+	case item.snapshot == 0:
+		m.head.root = e
+	default:
+		slot := k.slot(item.snapshot)
+		k.table[slot].root = e
+		k.tabled(slot)
 	}
-	if item.depth == 0 {
-		m.head.root = older
-	} else {
-		above.setEntry(m.shape.index(item.depth-1, item.l), older)
-		m.change.touch(above)
-	}
-	item.e, item.live = older, false
+	item.e, k.mender.marked = e, k.mender.marked || e.lost()
+	m.head.missed++
 	return true
 }
 
-// treatAsUnreadable makes the next visit replace a leaf that was never stored, and reports whether
-// it will. Without its older version, the leaf would return zeros for old data (MEND_UNKNOWN).
-func (m *Map) treatAsUnreadable(item mendItem) bool {
-	w := &m.Snapshots.mender
-	place, _ := item.e.place()
-	if w.unreadable[place] || !m.replaceable(item) {
-		return false
+// predecessor returns the entry that stood in an item's position before its block was allocated,
+// or a lost entry. The block was never stored, so that was in the lost seconds, and the entries
+// differ only in what hosts wrote then. ok is false if a block has to be read first.
+func (m *Map) predecessor(item *mendItem) (e entry, ok bool) {
+	lost := lostEntry(item.e)
+	gen, depth := item.e.gen(), 0
+	e, known := m.Snapshots.rootBefore(gen, item.snapshot)
+	for known && !item.base && depth < item.depth && e.placed() {
+		place, _ := e.place()
+		if !m.allocatable(place) || e.gen() >= gen {
+			return lost, true
+		}
+		b, ok := m.Snapshots.mender.load(&m.loader, place)
+		switch {
+		case b == nil:
+			return lost, ok
+		case m.belongs(b, treePosition{e, depth, item.l}):
+			e, depth = b.entry(m.shape.index(depth, item.l)), depth+1
+		default: // that tree is from the lost seconds too
+			gen, depth = e.gen(), 0
+			e, known = m.Snapshots.rootBefore(gen, item.snapshot)
+		}
 	}
-	w.unreadable[place] = true
-	return true
+	if !known || item.base || (e.placed() && e.gen() >= gen) {
+		return lost, true
+	}
+	return e, true
+}
+
+// rootBefore returns the tree from which a generation has copied its tree blocks, for the live
+// volume (0) or a snapshot. known is false if that tree is gone, or if the block in question may
+// instead have been freed and overwritten (MEND_FORGOTTEN).
+func (k *Keeper) rootBefore(gen, snapshot uint32) (root entry, known bool) {
+	h := &k.m.head
+	forgotten := max(h.mend.forgotten, h.mend.frozen)
+	if forgotten >= gen {
+		return 0, false
+	}
+	parent := snapshot
+	if snapshot == 0 {
+		parent = h.parent
+	}
+	if i := k.slot(gen - 1); gen == 1 || (i >= 0 && k.table[i].Flags&Undo == 0) {
+		parent = gen - 1
+	}
+	for parent != 0 {
+		i := k.slot(parent)
+		if i < 0 || k.table[i].Parent >= parent {
+			return 0, false
+		}
+		if parent < gen {
+			return k.table[i].root, parent >= forgotten && parent > h.mend.frozen
+		}
+		parent = k.table[i].Parent
+	}
+	return 0, forgotten == 0 && !h.mend.everLost // the block may have replaced a lost entry
 }
 
 // markAllocated reports false if the block's bitmap has to be read first.
@@ -321,31 +435,4 @@ func (m *Map) markAllocated(place uint64) bool {
 		m.alloc.flip(place, 1)
 	}
 	return ok
-}
-
-// childrenOf returns the entries of a tree block, or nil if it is unreadable, empty, or holds other
-// data.
-func (m *Map) childrenOf(parent mendItem, b *block) (children []mendItem) {
-	if b == nil || isZero(b.data) {
-		return nil
-	}
-	owned := parent.live && m.ownsMap(parent.e, parent.depth, parent.l)
-	for i := range uint64(1) << m.shape.fanBits {
-		l := parent.l + i<<m.shape.bits(parent.depth+1)
-		children = append(children, mendItem{e: b.entry(i), depth: parent.depth + 1, l: l, live: parent.live,
-			owned: owned, above: b.place, base: parent.base, childless: parent.childless})
-	}
-	if slices.ContainsFunc(children, func(child mendItem) bool { return !m.plausible(child) }) {
-		return nil
-	}
-	return children
-}
-
-func (m *Map) plausible(item mendItem) bool {
-	place, placed := item.e.place()
-	inPool := !placed || (m.cfg.contains(place) && m.space.allocatable(place))
-	if item.base && placed {
-		return inPool && item.e.gen() == baseGen
-	}
-	return inPool && item.e.gen() <= m.head.gen+lostGenerationsMax
 }

@@ -29,6 +29,8 @@ type pendingMove struct {
 	staged map[uint64][]byte
 	reads  int   // in flight
 	failed error // why a read has failed
+
+	durableNs int64 // in the queue: when its copies are durable
 }
 
 // stage starts to read data blocks. If they are unreadable together, each is read on its own.
@@ -68,7 +70,7 @@ func (p *pendingMove) stage(m *Map, places []uint64) {
 // pending move, which would otherwise publish their previous contents. This also covers a block
 // that was freed and allocated again, because a new block is always written (V10).
 func (s *Sweep) overwritten(io *raid.IO) {
-	if s.pending == nil && s.unreadable == 0 {
+	if s.pending == nil && s.unreadable == 0 && len(s.queue.copied) == 0 {
 		return
 	}
 	pieces := io.Pieces
@@ -79,6 +81,9 @@ func (s *Sweep) overwritten(io *raid.IO) {
 		s.superseded(place)
 		if s.pending != nil {
 			delete(s.pending.staged, place)
+		}
+		if queued := s.queue.sources[place]; queued != nil {
+			delete(queued.staged, place)
 		}
 	}
 }
@@ -127,10 +132,10 @@ func (a *allocator) prepareRelease(list []relocation) error {
 	return nil
 }
 
-// movable returns the blocks of the pending move that are still in use and unchanged, and the layer
-// above them. All that their move needs is then in memory.
-func (s *Sweep) movable() (list []relocation, above layer, err error) {
-	m, p := s.m, s.pending
+// movable returns the blocks of a move that are still in use and unchanged, and the layer above
+// them. All that their move needs is then in memory.
+func (s *Sweep) movable(p *pendingMove) (list []relocation, above layer, err error) {
+	m := s.m
 	if above, err = m.Snapshots.parents(&p.move); err != nil {
 		return nil, above, err
 	}
@@ -164,9 +169,9 @@ func (k *Keeper) rootSlots(list []relocation) (slots []int) {
 }
 
 // relinked returns the blocks that relinking would write, as far as one commit could hold them.
-func (s *Sweep) relinked(list []relocation, above *layer) (places []uint64) {
+func (s *Sweep) relinked(depth int, list []relocation, above *layer) (places []uint64) {
 	m := s.m
-	if s.pending.depth == 0 {
+	if depth == 0 {
 		for _, slot := range m.Snapshots.rootSlots(list) {
 			places = append(places, m.cfg.Home+1+uint64(slot/perTable))
 		}
@@ -190,12 +195,26 @@ func (m *Map) quotaBlocks() int {
 	return max(m.cfg.BatchBlocks(), quotaBlocksMin)
 }
 
+// mayRecord reports whether a move may take several commits. Snapshot.Same compares roots directly,
+// so a record must never redirect one.
+func (s *Sweep) mayRecord(depth int) bool {
+	return s.records && depth > 0
+}
+
+// commitLimit returns the most blocks in a commit of a move. Without a record, exceeding the quota
+// may be the only way to move a block.
+func (s *Sweep) commitLimit(depth int) int {
+	if s.mayRecord(depth) {
+		return min(s.m.shape.commitBlocks, s.m.quotaBlocks())
+	}
+	return s.m.shape.commitBlocks
+}
+
 // fit finds new locations for the first n blocks of a list, as many as one commit can copy. atomic
 // says that the same commit can also relink and free them, so that the move needs no record.
 func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err error) {
 	m := s.m
-	// Snapshot.Same compares roots directly, so a record must never redirect one.
-	mayRecord := s.records && s.pending.depth > 0
+	depth := s.pending.depth
 	for n = len(list); n > 0; n /= 2 {
 		if ok, full := s.pending.find(n); full {
 			err = ErrFull
@@ -203,18 +222,15 @@ func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err er
 		} else if !ok {
 			return 0, false, errWait
 		}
-		relinked := s.relinked(list[:n], above)
+		relinked := s.relinked(depth, list[:n], above)
 		if slices.ContainsFunc(relinked, func(place uint64) bool { return m.space.stuck[place] }) {
 			return 0, false, ErrUnwritable
 		}
 		copying := 1 + n + len(m.space.bitmapsOf(m.alloc.found[:n]))
 		freeing := 1 + len(m.space.bitmapsOf(sources(list[:n])))
-		limit := m.shape.commitBlocks
-		if mayRecord { // otherwise exceeding the quota may be the only way to move a block
-			limit = min(limit, m.quotaBlocks())
-		}
+		limit := s.commitLimit(depth)
 		atomic = copying+len(relinked)+freeing-1 <= limit
-		if atomic || (mayRecord && max(copying, freeing) <= limit) {
+		if atomic || (s.mayRecord(depth) && max(copying, freeing) <= limit) {
 			return n, atomic, nil
 		}
 		err = ErrShared
@@ -225,7 +241,6 @@ func (s *Sweep) fit(list []relocation, above *layer) (n int, atomic bool, err er
 // copyBlocks begins a change that writes blocks to the locations that fit has found.
 func (s *Sweep) copyBlocks(list []relocation) {
 	m, p := s.m, s.pending
-	m.cfg.Guard.Require(len(m.head.move.blocks) == 0, "no move starts while another is recorded")
 	m.change.begin()
 	for i := range list {
 		x, place := &list[i], m.alloc.take(forData)
@@ -236,14 +251,13 @@ func (s *Sweep) copyBlocks(list []relocation) {
 			m.change.touch(m.cache.put(place, m.cache.get(x.source()).data))
 		}
 	}
-	s.status.Moved += uint64(len(list))
 }
 
 // start begins the change that starts the pending move, and that completes a small one. It returns
 // the blocks that did not fit.
 func (s *Sweep) start() (rest []relocation, err error) {
 	m, p := s.m, s.pending
-	list, above, err := s.movable()
+	list, above, err := s.movable(p)
 	if err != nil {
 		return nil, err
 	}
@@ -256,20 +270,31 @@ func (s *Sweep) start() (rest []relocation, err error) {
 		return nil, err
 	}
 	list, rest = list[:n], list[n:]
-	s.copyBlocks(list)
-	s.tellWatcher(move{p.depth, p.address, list})
-	switch {
-	case n == 0:
-	case !atomic:
-		m.head.move = newMoveRecord(move{p.depth, p.address, list})
-	case p.depth == 0:
-		m.Snapshots.relinkRoots(list)
-		m.alloc.releaseSources(list)
-	default:
-		m.relink(above.referrers(list, len(above.blocks)), list)
-		m.alloc.releaseSources(list)
+	if m.cfg.DurableNs > 0 && n > 0 {
+		s.enqueue(list)
+	} else {
+		s.copyBlocks(list)
+		s.redirect(move{p.depth, p.address, list}, &above, atomic)
 	}
 	return rest, nil
+}
+
+// redirect makes the trees refer to the copies of a move, immediately or through a record.
+func (s *Sweep) redirect(mv move, above *layer, atomic bool) {
+	m, list := s.m, mv.blocks
+	m.cfg.Guard.Require(len(m.head.move.blocks) == 0, "no move starts while another is recorded")
+	s.status.Moved += uint64(len(list))
+	switch {
+	case len(list) == 0:
+	case !atomic:
+		m.head.move = newMoveRecord(mv)
+	case mv.depth == 0:
+		m.Snapshots.relinkRoots(list)
+		s.retire(list)
+	default:
+		m.relink(above.referrers(list, len(above.blocks)), list)
+		s.retire(list)
+	}
 }
 
 // relink replaces old entries in place, even in map blocks that snapshots share: their meaning does
@@ -278,7 +303,7 @@ func (m *Map) relink(referrers []*block, list []relocation) {
 	for _, b := range referrers {
 		for _, x := range list {
 			if b.stored(x.index) == x.from {
-				b.setEntry(x.index, x.to)
+				m.store(b, x.index, x.to)
 			}
 		}
 		m.change.touch(b)
@@ -324,9 +349,8 @@ func (s *Sweep) resume() error {
 	}
 	m.change.begin()
 	m.relink(referrers, record.blocks)
-	s.tellWatcher(record.move)
 	if done {
-		m.alloc.releaseSources(record.blocks)
+		s.retire(record.blocks)
 		*record = moveRecord{}
 	}
 	return nil

@@ -381,20 +381,3 @@ func TestASweepWhoseHeadIsUnwritableSaysSoAndLosesNothing(t *testing.T) {
 	expect(t, "the next step", s.vacateStep().Err, ErrUnwritable)
 	s.expectBlock(0, 9, 1)
 }
-
-func TestAWatcherLearnsWhichBlocksMove(t *testing.T) {
-	watch := func(s *straight) (seen []Range) {
-		s.m.Snapshots.Sweep.Watch(func(ranges []Range) { seen = append(seen, ranges...) })
-		s.vacate()
-		return slices.Compact(seen)
-	}
-	recorded, _ := newRecorded(t)
-	for name, s := range map[string]*straight{"new move": newShared(t, 1, false), "recorded move": recorded} {
-		if seen := watch(s); !slices.Equal(seen, []Range{{0, 1}}) {
-			t.Errorf("%s of the first block: %v", name, seen)
-		}
-	}
-	if seen := watch(newShared(t, 2, true)); !slices.Contains(seen, Range{0, leafBlocks}) {
-		t.Errorf("move of the first leaf: %v", seen)
-	}
-}

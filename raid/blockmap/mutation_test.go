@@ -17,12 +17,16 @@ var (
 		"V7_FIND HOLD COPY_WRITE COPY_NOTE COPY_END COPY_AGAIN COPY_READ COPY_BASE COPY_TORN CLONE_END CLONE_OPEN "+
 		"LINK_PIN REPLICA_CLOSED DEMOTE_DRAIN POINT_ARRIVAL "+
 		allocationRules+
-		"RETAINED G2 G10 STOPPED_CHECKS MEND_BITMAP MEND_TABLE MEND_TREE MEND_LEAF MEND_SHARED MEND_RECOUNT "+
-		"MEND_UNKNOWN MEND_BELOW MEND_TWICE MEND_DELETION MEND_PARENT MEND_CHILDLESS MEND_BASE "+
+		"RETAINED G2 G10 STOPPED_CHECKS "+salvageRules+
 		moveRules+" "+cloneRules,
 		"which rules are switched off, one after the other")
 	long = flag.Bool("long", false, "have random histories alone notice all rules: V4b takes a thousand")
 )
+
+// salvageRules keep drives that lose their caches from costing more than the lost writes.
+const salvageRules = "MEND_SEAL MEND_TABLE MEND_TREE MEND_UNKNOWN MEND_FORGOTTEN MEND_LEAF MEND_BITMAP MEND_HOME " +
+	"MEND_TWICE MEND_FLATTEN MEND_RECOUNT MEND_FREEZE MEND_THAW " +
+	"DURABLE_MARK DURABLE_COPY DURABLE_MIRROR DURABLE_SOURCE "
 
 // cloneRules are noticed by the histories of clones, or by their stories.
 const cloneRules = "INHERIT_ZEROS INHERIT_PART INHERIT_REWALK INHERIT_STRICT INHERIT_LOST INHERIT_EXPIRE " +

@@ -264,6 +264,7 @@ const memoryKept = 4 << 20
 func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.now, m.admits = nowNs, admits
 	m.Snapshots.Sets.expire(nowNs)
+	m.Snapshots.Sweep.expireRetired()
 	m.alloc.beginTurn()
 	if m.head.clone.dependent() {
 		m.Clone.expire()

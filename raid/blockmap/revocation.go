@@ -21,8 +21,8 @@ func (r *revocation) encode(b []byte) {
 // and may have built on a changed snapshot, so none of their snapshots is trusted.
 func (r *revocation) decode(b []byte, h *head) {
 	*r = revocation{salvages: binary.LittleEndian.Uint32(b), below: binary.LittleEndian.Uint32(b[4:])}
-	if r.salvages == 0 && h.mended != 0 {
-		*r = revocation{salvages: h.mended, below: h.gen}
+	if r.salvages == 0 && h.mend.salvages != 0 {
+		*r = revocation{salvages: h.mend.salvages, below: h.gen}
 	}
 }
 

@@ -211,7 +211,7 @@ func (a *allocator) collect(p *pageBitmap, i, end uint64, n int) uint64 {
 func (r *freeSpace) available(place uint64) bool {
 	resting := r.rest.blocks[place] != 0
 	stuck := r.stuck[place]
-	return !resting && !stuck
+	return !resting && !stuck && !r.held[place]
 }
 
 // beginTurn makes the blocks available that have rested long enough. After a search has failed, the

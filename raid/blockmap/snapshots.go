@@ -66,6 +66,7 @@ type Keeper struct {
 	fences   int  // results that wait for earlier writes to end
 
 	mender mender // repairs the table and all trees after a salvage
+	marks  deletionMarks
 }
 
 // job is an operator's request, or a step of background work. run returns false if it has to read
@@ -515,7 +516,7 @@ type Space struct {
 // Space returns the volume's capacity and free space.
 func (m *Map) Space() Space {
 	return Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
-		Full: m.full, Lost: m.head.missed, Unreadable: m.head.lost.live, Borrowed: m.head.sweep.Borrowed}
+		Full: m.full, Lost: m.head.missed, Unreadable: m.head.mend.lost, Borrowed: m.head.sweep.Borrowed}
 }
 
 // KeepBorrowed clears Space.Borrowed, because the volume now needs all of its space. The next

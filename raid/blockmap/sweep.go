@@ -15,6 +15,7 @@ type Sweep struct {
 	m       *Map
 	records bool // see AllowRecords
 	pending *pendingMove
+	queue   moveQueue
 	status  SweepStatus
 	ahead   Range // the addresses whose leaves were last read ahead
 	unsaved int   // steps since the sweep last committed its cursor
@@ -24,14 +25,13 @@ type Sweep struct {
 	automatic  bool // see SetAutomatic
 	borrows    bool // the current run has set sweepHead.Borrowed
 	evacuation evacuation
-
-	watcher func([]Range) // see Watch
 }
 
 // SweepStatus describes the work of a Sweep.
 type SweepStatus struct {
 	Moved    uint64 // blocks that were copied in this epoch
 	Recorded bool   // a move is unfinished, and needs further steps
+	Queued   bool   // moves wait for their copies to become durable, and need further steps
 	VacateAt uint64 // the logical block that Vacate has reached
 	Repaired uint64 // how often a block that a move could not read was then overwritten or freed
 }
@@ -95,30 +95,11 @@ func (s *Sweep) Stress() {
 	limits.leafRuns, limits.leafGain, limits.spareBlocks = 0, 0, 128
 }
 
-// Watch tells the simulator which logical blocks depend on each commit of a move, before that
-// commit is sent. If a map block moves, those are all the blocks below it.
-func (s *Sweep) Watch(watcher func([]Range)) { s.watcher = watcher }
-
-func (s *Sweep) tellWatcher(mv move) {
-	if s.watcher == nil || len(mv.blocks) == 0 {
-		return
-	}
-	shape := &s.m.shape
-	var ranges []Range
-	for _, x := range mv.blocks {
-		l := uint64(0)
-		if mv.depth > 0 {
-			l = shape.start(mv.depth-1, mv.address) + x.index<<shape.bits(mv.depth)
-		}
-		ranges = append(ranges, Range{l, shape.end(mv.depth, l)})
-	}
-	s.watcher(ranges)
-}
-
 // Status returns the sweep's progress, including changes that have not committed yet.
 func (s *Sweep) Status() SweepStatus {
 	status, h := s.status, &s.m.head
 	status.Recorded, status.VacateAt = len(h.move.blocks) > 0, h.sweep.VacateAt
+	status.Queued = len(s.queue.copied) > 0
 	return status
 }
 
@@ -147,6 +128,13 @@ func (s *Sweep) step(token uint64, run func() error) {
 		switch {
 		case m.space.stuck[m.cfg.Home]:
 			err = ErrUnwritable
+		case len(m.head.move.blocks) == 0 && s.pending == nil && s.copyIsDurable():
+			if err = s.link(); err == nil {
+				s.commit(Result{Token: token, More: true})
+			} else if !errors.Is(err, errWait) {
+				m.Snapshots.result(Result{Token: token, More: true, Skipped: err})
+				err = nil
+			}
 		case len(m.head.move.blocks) == 0:
 			err = run()
 		default:
@@ -166,6 +154,7 @@ func (s *Sweep) step(token uint64, run func() error) {
 func (s *Sweep) commit(r Result) {
 	o := s.m.ops.take(Write)
 	o.then = func(kind raid.DoneKind, _ [][]byte) {
+		s.noteCommitted()
 		if !committed(kind) {
 			r = Result{Token: r.Token, Err: ErrBusy}
 		}
@@ -179,6 +168,7 @@ func (s *Sweep) commit(r Result) {
 // forget discards what may depend on a dropped change. The reads of a pending move never end then.
 func (s *Sweep) forget() {
 	s.borrows = false
+	s.dequeue(len(s.queue.copied))
 	s.pending = nil
 	s.m.space.vacate.emptyPages = 0
 }
@@ -201,8 +191,20 @@ type scan struct {
 	skipped error
 }
 
-// advance does a step of a pass.
+// advance does a step of a pass. It does nothing while earlier moves hold the space that it needs,
+// and a pass ends only when they hold none.
 func (s *Sweep) advance(token uint64, c *scan) error {
+	passed := *c.cursor >= s.m.shape.end(0, 0)
+	if pauses := s.congested() || (passed && s.waits()); s.pending != nil || !pauses {
+		if err := s.scanOn(token, c); !errors.Is(err, ErrFull) || !s.waits() {
+			return err
+		}
+	}
+	s.m.Snapshots.result(Result{Token: token, More: true})
+	return nil
+}
+
+func (s *Sweep) scanOn(token uint64, c *scan) error {
 	m, from := s.m, *c.cursor
 	if s.pending == nil {
 		if err := c.visit(c.roots, 0); err != nil && *c.cursor == from {
@@ -223,7 +225,7 @@ func (s *Sweep) advance(token uint64, c *scan) error {
 			return err
 		}
 	}
-	r := Result{Token: token, More: *c.cursor < m.shape.end(0, 0), Skipped: c.skipped}
+	r := Result{Token: token, More: *c.cursor < m.shape.end(0, 0) || s.waits(), Skipped: c.skipped}
 	if !r.More {
 		*c.cursor, s.ahead = 0, Range{}
 	}
@@ -314,7 +316,8 @@ func (c *scan) visit(refs references, depth int) error {
 // it may stand for a home block: it also means "no tree" and "inherited".
 func (c *scan) chooses(e entry) bool {
 	place, has := e.place()
-	return has && c.m.cfg.contains(place) && (c.wholeLeaf != nil || c.evicts(place))
+	stays := c.m.head.frozen(e) || c.m.Snapshots.Sweep.queue.sources[place] != nil
+	return has && !stays && c.m.cfg.contains(place) && (c.wholeLeaf != nil || c.evicts(place))
 }
 
 // visitLeaves plans a move of the next data blocks before logical block end.

@@ -71,8 +71,8 @@ func (k *Keeper) count(j *job, t *Tally) bool {
 		return j.fail(ErrBusy)
 	}
 	blocks := uint64(0)
-	d := difference{m: m, from: t.cursor, floor: after.keptAncestor(s), maps: m.shape.stepMaps,
-		full: func() bool { return false }}
+	d := difference{m: m, from: t.cursor, floor: max(after.keptAncestor(s), m.head.mend.frozen),
+		maps: m.shape.stepMaps, full: func() bool { return false }}
 	d.visit = func(depth int, l uint64, mine, _ entry) {
 		if d.named(depth, l, mine).has {
 			blocks++
@@ -205,6 +205,6 @@ func (k *Keeper) Unblocks(gens []uint32) bool {
 	if k.table == nil || !k.m.overwriteBlocked() {
 		return false
 	}
-	kept := k.without(setOf(gens)).keptAncestor(&Snapshot{Parent: k.m.head.parent})
+	kept := max(k.without(setOf(gens)).keptAncestor(&Snapshot{Parent: k.m.head.parent}), k.m.head.mend.frozen)
 	return kept == 0 || kept < k.m.space.blocked.written
 }

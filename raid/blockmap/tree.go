@@ -55,7 +55,8 @@ func (m *Map) walkTo(root entry, l uint64, depth int) (p path, ok bool) {
 	for d := range depth {
 		place, mapped := p[d].place()
 		if !mapped {
-			break // the whole subtree is in its initial state
+			p[d+1] = m.implied(p[d], l)
+			continue
 		}
 		b := m.treeBlock(place)
 		if b == nil {
@@ -64,6 +65,15 @@ func (m *Map) walkTo(root entry, l uint64, depth int) (p path, ok bool) {
 		p[d+1] = b.entry(m.shape.index(d, l))
 	}
 	return p, true
+}
+
+// implied returns the entry for l below an entry that names no tree block. Such a subtree is in its
+// initial state, or lost as far as the volume reached at the salvage.
+func (m *Map) implied(e entry, l uint64) entry {
+	if e.lost() && l < m.head.mend.lostEnd {
+		return e
+	}
+	return 0
 }
 
 // where returns the block that holds the data of l, given its entry. ok is false for zeros.
@@ -89,6 +99,7 @@ func (m *Map) since(end uint64) uint32 {
 	if p != 0 && p == m.head.deleting && end <= m.head.cursor {
 		p = m.head.below // the deleted snapshot has released that range
 	}
+	p = max(p, m.head.mend.frozen)
 	if p == 0 {
 		return 0
 	}
@@ -124,30 +135,41 @@ func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
 	above := (*block)(nil)
 	slot := uint64(0)
 	for d := range m.shape.levels {
-		place, mapped := ptr.place()
+		place, _ := ptr.place()
 		if !m.ownsMap(ptr, d, l) {
-			var old []byte
-			if mapped {
-				old = m.cache.get(place).data
-			}
-			place = m.alloc.take(forMap)
-			m.change.touch(m.cache.put(place, old))
-			ptr = at(gen, place)
+			ptr = m.copyTreeBlock(ptr, gen, d, l)
+			place, _ = ptr.place()
 			if above == nil {
 				*root = ptr
 			} else {
-				above.setEntry(slot, ptr)
-				m.change.touch(above)
+				m.store(above, slot, ptr)
 			}
 		}
 		above, slot = m.cache.get(place), m.shape.index(d, l)
 		ptr = above.entry(slot)
 	}
-	if ptr.lost() && m.head.lost.live > 0 {
-		m.head.lost.live--
+	if ptr.lost() && m.head.mend.lost > 0 {
+		m.head.mend.lost--
 	}
-	above.setEntry(slot, e)
-	m.change.touch(above)
+	m.store(above, slot, e)
+}
+
+// copyTreeBlock allocates a tree block with the entries below old, and returns its entry.
+func (m *Map) copyTreeBlock(old entry, gen uint32, depth int, l uint64) entry {
+	var data []byte
+	if place, mapped := old.place(); mapped {
+		data = m.cache.get(place).data
+	}
+	b := m.cache.put(m.alloc.take(forMap), data)
+	for i := uint64(0); old.lost() && i < 1<<m.shape.fanBits; i++ {
+		b.setEntry(i, m.implied(old, m.shape.start(depth, l)+i<<m.shape.bits(depth+1)))
+	}
+	e := at(gen, b.place)
+	if m.sealed(e) {
+		b.setSeal(m.sealFor(e, depth, l))
+	}
+	m.change.touch(b)
+	return e
 }
 
 // liveLeaf returns the cached leaf that maps l in the live volume, or nil if there is none.

@@ -16,6 +16,7 @@ type vacating struct {
 func (m *Map) Confine(parts int) {
 	if parts != m.space.vacate.parts {
 		m.space.vacate = vacating{parts: parts}
+		m.Snapshots.Sweep.dequeue(len(m.Snapshots.Sweep.queue.copied))
 	}
 }
 
@@ -44,6 +45,9 @@ func (s *Sweep) Vacate(token uint64) {
 		switch empty, ok := m.alloc.vacated(); {
 		case !ok:
 			return errWait
+		case empty && s.waits(): // the old entries may still return
+			k.result(Result{Token: token, More: true})
+			return nil
 		case !empty:
 			return s.advance(token, &scan{m: m, cursor: &m.head.sweep.VacateAt, roots: k.roots(),
 				evicts: m.space.leaves, find: m.alloc.findTogether})

@@ -19,6 +19,7 @@ type Flattener struct {
 	jobs       int   // steps or a cancellation that the map has
 	retryNs    int64 // after an error: no job before then
 	committed  bool  // the last step has
+	durableNs  int64 // from then on, no drive can lose a step. Until then, the clone needs its origin
 	proposedNs int64
 	stuckNs    int64 // since when it has lacked space that the disks cannot give; 0: it has not
 	copiesNone bool  // the clone has overwritten all of its parent's data
@@ -88,6 +89,7 @@ func (f *Flattener) step() {
 	switch {
 	case o == nil || !known || f.node.now < f.retryNs || v.front.HandingOff():
 	case p.Done >= p.Blocks && !o.Pins():
+	case f.committed && f.node.now < f.durableNs:
 	case f.committed:
 		f.propose(&membership.Flattened{Vol: v.ID, Epoch: v.Epoch})
 	case p.Done >= p.Blocks: // a step that has nothing to copy confirms that the last one has committed
@@ -120,7 +122,9 @@ func (f *Flattener) run(job func(token uint64), end func(nowNs int64)) {
 		if r.Err != nil {
 			f.retryNs = f.node.now + flattenRetryNs
 		}
-		f.committed = f.committed || (r.Err == nil && !r.More)
+		if !f.committed && r.Err == nil && !r.More {
+			f.committed, f.durableNs = true, f.node.now+f.node.DurableNs
+		}
 		f.step()
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"slices"
 
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
 	"clade/raid/owner"
@@ -60,7 +61,8 @@ func newMap(v *Volume) *Map {
 	cfg.CopyOf, cfg.Salvages = p.CopyOf, v.Conf.Data.Salvages
 	cfg.Blocks = (v.Conf.SizeBytes() + raid.BlockBytes - 1) / raid.BlockBytes
 	cfg.Written, cfg.Guard = v.Owner.Written, v.Owner.Guard()
-	cfg.BatchBlocks = v.Owner.BatchBlocks
+	cfg.BatchBlocks, cfg.DurableNs = v.Owner.BatchBlocks, v.node.DurableNs
+	cfg.Seals, cfg.Origin.Pinned = v.node.allowsSeals(), v.Conf.Origin.Pins()
 	if o := v.Conf.Origin; o != nil {
 		cfg.Origin.Blocks, cfg.Origin.Strict = (o.SizeBytes+raid.BlockBytes-1)/raid.BlockBytes, v.Conf.Strict
 	}
@@ -74,6 +76,10 @@ func newMap(v *Volume) *Map {
 	m.pins = pins{node: v.node, v: v}
 	m.Member = Member{node: v.node, v: v}
 	return m
+}
+
+func (n *Node) allowsSeals() bool {
+	return n.Known.State != nil && n.Known.State.Has(membership.CapSeals)
 }
 
 // wake notes that the map has got work from outside of its own Pump.
@@ -129,6 +135,9 @@ func (v *Volume) Pump() bool {
 	guard := v.Owner.Guard()
 	defer guard.Contain()
 	m.pumping, m.again = true, false
+	if v.node.allowsSeals() {
+		m.Blocks.AllowSeals()
+	}
 	for m.more && guard.Violation() == nil {
 		m.more, m.admits = false, v.Owner.Admitting() && v.node.Lease.Valid(v.node.now) && !v.ReadOnly()
 		v.continueDeletion()

@@ -49,7 +49,7 @@ func (v *Volume) sweepJob() (job sweepJob, ok bool) {
 		ended := func(r blockmap.Result) { v.vacated(began, r) }
 		return sweepJob{queue: &v.node.shrinks, step: sweep.Vacate, ended: ended}, true
 	}
-	if job, ok = v.defragmentJob(); ok || !sweep.Status().Recorded {
+	if job, ok = v.defragmentJob(); ok || (!sweep.Status().Recorded && !sweep.Status().Queued) {
 		return job, ok
 	}
 	return sweepJob{queue: &v.node.shrinks, step: sweep.Finish, ended: func(blockmap.Result) {}}, true
