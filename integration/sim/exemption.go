@@ -58,7 +58,6 @@ const (
 	rewoundClone
 	rewoundListing
 	lostMap
-	lostMove
 	forgottenTakeover
 	splitOriginal
 	unjournaledBlock
@@ -113,7 +112,6 @@ var exemptionNames = [exemptionKinds]string{
 	rewoundClone:         "clone is rewound to an origin that may be deleted",
 	rewoundListing:       "rewind may restore a snapshot that was never listed",
 	lostMap:              "more than m lost caches cost a part of a block map",
-	lostMove:             "more than m lost caches cost a block that was being moved",
 	forgottenTakeover:    "system disks lose a takeover before its activation",
 	splitOriginal:        "late disks with newer writes are too few to serve",
 	unjournaledBlock:     "a scrub repairs blocks of a batch that all disks have lost",

@@ -12,7 +12,6 @@ import (
 	"clade/membership"
 	"clade/membership/placement"
 	"clade/raid"
-	"clade/raid/blockmap"
 	"clade/store"
 )
 
@@ -262,18 +261,6 @@ var finalExemptions = map[exemption]exemptionCase{
 		}
 		return (&overwriter{w: b.w, mapped: true}).mayLoseMap() || (&overwriter{w: b.w, mixed: true}).mayLoseMap()
 	}),
-	lostMove: predicateCase(func(b *badState, legal bool) bool {
-		o := &overwriter{w: b.w}
-		o.noteMove([]blockmap.Range{{From: 1, To: 2}}) // it has committed before the lost seconds
-		o.noteMove([]blockmap.Range{{From: 2, To: 3}})
-		o.writes = []*ledgerEntry{{}}
-		o.noteMove([]blockmap.Range{{From: 3, To: 4}})
-		if legal {
-			return o.mayLoseMove(2*sectorsEach, true) && o.mayLoseMove(4*sectorsEach-1, true)
-		}
-		return o.mayLoseMove(2*sectorsEach-1, true) || o.mayLoseMove(4*sectorsEach, true) ||
-			o.mayLoseMove(3*sectorsEach, false)
-	}),
 	unjournaledBlock: predicateCase(func(b *badState, legal bool) bool {
 		d := &hostDisk{unjournaled: true}
 		if !legal { // another disk knew the batch
@@ -483,6 +470,16 @@ func recoveryCase(violation string, k int, harm func(w *world, d *hostDisk, lega
 
 // TestExemptions shows that each exemption is counted when it applies, and that the checker still
 // catches a real violation beside it.
+// exemptionsMax only falls. An exemption is no fix: if the checker reports a fault of the product,
+// change the product.
+const exemptionsMax = 50
+
+func TestExemptionsDoNotMultiply(t *testing.T) {
+	if exemptionKinds != exemptionsMax {
+		t.Errorf("there are %d exemptions; the limit is %d, and may only be lowered", exemptionKinds, exemptionsMax)
+	}
+}
+
 func TestExemptions(t *testing.T) {
 	for e := range exemptionKinds {
 		t.Run(exemptionNames[e], func(t *testing.T) {

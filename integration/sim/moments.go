@@ -249,9 +249,9 @@ func (w *world) settleMap(mv *membership.Volume) {
 			if le.Uint32(s) == 0 {
 				continue
 			}
-			values, deleted := f.tree(le.Uint64(s[8:])).values, le.Uint32(s[56:])&4 != 0
+			found, deleted := f.tree(le.Uint64(s[8:])), le.Uint32(s[56:])&4 != 0
 			if x := h.moments.byID[hex.EncodeToString(s[16:32])]; x != nil && !deleted {
-				x.saw(w, values, "on disk at the end")
+				x.saw(w, found.filledFrom(x.values), "on disk at the end")
 			}
 		}
 	}
@@ -268,7 +268,7 @@ func (f *foundMap) entry(e, l uint64) (entry uint64, ok bool) {
 		if f.image[place] == nil {
 			return 0, false
 		}
-		e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):])
+		e = binary.LittleEndian.Uint64(f.image[place][8*(l>>shift&511):]) &^ (1 << 39) // without the seal
 		e = cmp.Or(f.moved[e], e)
 	}
 	return e, true
@@ -289,7 +289,7 @@ func (f *foundMap) tree(root uint64) *foundTree {
 			f.data(out, l, e&(1<<40-1)-1)
 		}
 	}
-	if len(out.lost) > 0 && !f.w.shape.loses {
+	if len(out.lost) > 0 && !f.w.shape.loses && f.mv.Data.Salvages == 0 {
 		f.w.fail("slot %d: a tree refers to blocks outside of the volume", f.mv.Slot)
 	}
 	return out

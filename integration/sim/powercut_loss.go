@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/blockmap"
 )
 
 // Some runs end with a power cut that redundancy does not cover. Seqs may then be reused, so the
@@ -19,8 +18,8 @@ import (
 //
 //   - If the disks of more than m hosts have lost writes, each sector has its value from before the
 //     lost seconds, or one that was written during them. Only those blocks may be unreadable, and
-//     whatever a block map no longer reaches. Once a map was salvaged, those blocks may hold
-//     anything, and so may those that the map was moving. Snapshots and sets are unchanged.
+//     whatever a block map no longer reaches. Once a map was salvaged, the written blocks may hold
+//     anything. Older snapshots and sets are unchanged. See also powercut_upkeep.go.
 //   - If the good copies have only returned late, only writes are lost whose commit too few disks
 //     knew.
 
@@ -60,6 +59,8 @@ func (w *world) mayLoseWrites() {
 	w.operator.paused = true
 	c := &lossyCut{late: kind == cutLate, commanded: map[raid.VolumeID]bool{},
 		powerCut: powerCut{w: w, rnd: r, off: w.hosts, image: !w.shape.features.has(featCaches)}}
+	c.windowNs = c.drawWindow()
+	c.allowForCaches()
 	for _, s := range pick(r, w.clients...).sessions {
 		if v := w.newestState().Slot(s.vol.slot); v != nil {
 			c.volumes = append(c.volumes, newOverwriter(s, v, !c.late))
@@ -77,6 +78,7 @@ func (w *world) mayLoseWrites() {
 		o.rewrite()
 	}
 	c.rereadSnapshots()
+	c.outlastUpkeep()
 	if c.needsScrub() {
 		w.scrubVolumes()
 	}
@@ -144,7 +146,7 @@ func (c *lossyCut) cutUnderLoad() {
 	for _, h := range hosts {
 		c.data = append(c.data, h.disks...)
 	}
-	c.windowNs = c.drawWindow()
+	c.scheduleUpkeep()
 	c.fillCaches()
 	for _, o := range c.volumes {
 		o.write()
@@ -251,7 +253,7 @@ func (c *lossyCut) rereadSnapshots() {
 			h := w.history.volume(k.slot, uint64(v.ID()))
 			h.losses.rewound = !c.late
 			for _, x := range h.moments.all {
-				x.gone, x.recheck = x.gone && !x.doomed, !x.doomed
+				x.gone, x.recheck = x.gone && !x.doomed, true // a deleted one may have returned
 				pending = append(pending, x)
 			}
 		}
@@ -265,7 +267,7 @@ func (c *lossyCut) rereadSnapshots() {
 	}
 	done := func() bool {
 		return (g == nil || len(g.unread) == 0) &&
-			!slices.ContainsFunc(pending, func(x *moment) bool { return x.recheck && !x.unreadable })
+			!slices.ContainsFunc(pending, func(x *moment) bool { return x.recheck && !x.unreadable && !x.doomed })
 	}
 	mixed := slices.ContainsFunc(s.Volumes, c.mixesMoments)
 	w.operator.paused = false
@@ -290,8 +292,7 @@ type overwriter struct {
 	unknownNs int64 // writes of this time before the cut may be lost in any case
 	hot       bool  // it writes one place without a pause
 
-	moved      []blockmap.Range // during the lost seconds
-	unreadable bool             // some of its blocks, after the cut
+	unreadable bool // some of its blocks, after the cut
 }
 
 // newOverwriter writes some older data, and reads the volume.
@@ -310,30 +311,7 @@ func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
 		w.fail("slot %d cannot be read: %v", v.Slot, op.Err)
 	}
 	o.hot = !mayLose && o.rnd.chance(0.3)
-	o.watchMoves(v)
 	return o
-}
-
-// watchMoves has the volume's current owner report its moves. The last power cut ends that owner.
-func (o *overwriter) watchMoves(v *membership.Volume) {
-	p := o.w.ownerOf(v.Data)
-	if p == nil {
-		return
-	}
-	for _, owner := range p.node.Owners(p.now()) {
-		if owner.Vol == v.ID() && owner.Map != nil {
-			owner.Map.Blocks.Snapshots.Sweep.Watch(o.noteMove)
-		}
-	}
-}
-
-// noteMove records a commit of a move. The lost seconds begin with the first write. A sweep has one
-// commit in flight at most, so only the last one before that write can still be lost.
-func (o *overwriter) noteMove(blocks []blockmap.Range) {
-	if len(o.writes) == 0 {
-		o.moved = nil
-	}
-	o.moved = append(o.moved, blocks...)
 }
 
 // awaitAnswers ignores other sessions, whose volume may have been deleted.
@@ -451,13 +429,6 @@ func (o *overwriter) mayLoseMap() bool {
 	return o.w.history.exempt.when(lostMap, o.mapped && o.mixed)
 }
 
-// mayLoseMove reports whether a salvaged map may name a block that a sector's data has not reached,
-// or has left, although no host has written that sector.
-func (o *overwriter) mayLoseMove(lba uint64, salvaged bool) bool {
-	covers := func(r blockmap.Range) bool { return r.From <= lba/sectorsEach && lba/sectorsEach < r.To }
-	return o.w.history.exempt.when(lostMove, salvaged && slices.ContainsFunc(o.moved, covers))
-}
-
 // check reads some sectors, and fails the run if one has a wrong value.
 func (o *overwriter) check(first, sectors uint64) error {
 	op := o.s.readOf(first, sectors)
@@ -468,7 +439,7 @@ func (o *overwriter) check(first, sectors uint64) error {
 			continue // the map may name a new place for the block, which its data has not reached
 		}
 		value, allowed := o.valueIn(op.Data[(lba-first)*sectorBytes:], lba), o.allowed(lba)
-		if !slices.Contains(allowed, value) && !o.mayLoseMove(lba, salvaged) {
+		if !slices.Contains(allowed, value) {
 			o.w.fail("slot %d: after the power cut, sector %d has %s, but must have one of: %s",
 				o.s.vol.slot, lba, valueName(value), valueNames(allowed))
 		}

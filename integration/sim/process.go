@@ -76,6 +76,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 		ProofTerm: proof, Paths: w.shape.paths, PathMACs: h.macs, Seed: p.rnd.Uint64(), CacheBytes: w.shape.cacheBytes,
 		Divergence:    divergence,
 		ShelfSearchNs: shelfSearchNs,
+		DurableNs:     w.durableNs(),
 		NVMe:          p.nvmeOptions(),
 		Group:         w.raftOptions(),
 		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: w.shape.scrubNs(), Lend: store.Lend,

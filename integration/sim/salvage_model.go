@@ -191,13 +191,18 @@ func (f *foundMap) judgeSnapshot(h *volumeHistory, id string, found *foundTree) 
 			&moment{name: x.name, fromNs: x.fromNs, toNs: x.toNs, values: found.values, lost: found.lost})
 		return
 	}
-	values := maps.Clone(found.values)
-	for lba, value := range x.values {
-		if found.lost[lba/sectorsEach] != intact {
+	x.saw(f.w, found.filledFrom(x.values), "after a salvage")
+}
+
+// filledFrom returns the tree's values, with those of an earlier reading in its lost blocks.
+func (t *foundTree) filledFrom(earlier map[uint64]uint64) map[uint64]uint64 {
+	values := maps.Clone(t.values)
+	for lba, value := range earlier {
+		if t.lost[lba/sectorsEach] != intact {
 			values[lba] = value
 		}
 	}
-	x.saw(f.w, values, "after a salvage")
+	return values
 }
 
 // followSalvage notes what a new version of a volume's state permits the volume to lose.

@@ -37,6 +37,7 @@ type world struct {
 	called   map[raid.DiskID]*hostDisk // which has a number: the last one that was opened with it
 	script   func(*world)              // instead of random faults
 	cluster  membership.UUID           // as it was founded last
+	cacheNs  int64                     // see lossyCut.allowForCaches
 
 	failure string
 }
