@@ -1,6 +1,7 @@
 package daemon
 
 import (
+	"cmp"
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
@@ -40,6 +41,9 @@ import (
 	"clade/store/raftlog"
 )
 
+// durableAfter exceeds the 5 s of writes that a drive may lose: see docs/dev/power-cuts.md.
+const durableAfter = 6 * time.Second
+
 // Options configures a node. Dir and Config are required; the rest is for tests, for clusters in one process, and for labs.
 type Options struct {
 	Dir    string        // made by Init or Join
@@ -56,6 +60,8 @@ type Options struct {
 	WrapDevice func(path string, dev device.Device) device.Device
 	// VolatileCache keeps unsynced writes in memory, so that a killed process loses them as in a power cut.
 	VolatileCache bool
+	// DurableAfter shortens the time for which block maps expect drives to lose committed writes.
+	DurableAfter time.Duration
 	// HardDisks gives all disks the timing of a hard disk.
 	HardDisks bool
 	// DiskCaps, if set, gives all disks the timing of a cloud disk with these caps.
@@ -263,8 +269,9 @@ func (r *Runtime) newNode(caught bool) error {
 		HeartbeatNs: int64(t.Heartbeat), CacheBytes: int(r.cfg.Cache.Total), CacheVolumeBytes: int(r.cfg.Cache.Volume),
 		Group: consensus.Options{TickNs: int64(t.RaftTick), ElectionTicks: int(t.Election / t.RaftTick),
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick), Observer: r.events},
-		Lease: lease.VoterOptions{PromiseNs: int64(t.Lease)},
-		Owner: owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
+		Lease:     lease.VoterOptions{PromiseNs: int64(t.Lease)},
+		DurableNs: int64(cmp.Or(r.opt.DurableAfter, durableAfter)),
+		Owner:     owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
 		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0),
 			Restored: caught},
 	}

@@ -68,6 +68,7 @@ func (c *Cluster) Start(dir string, edit func(*daemon.Options)) (*daemon.Runtime
 		return nil, err
 	}
 	opt := daemon.Options{Dir: dir, Config: cfg, Log: slog.New(slog.DiscardHandler)}
+	opt.DurableAfter = 10 * time.Millisecond
 	if os.Getenv("CLADE_TEST_LOG") != "" {
 		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("cluster", c.Name)
 	}

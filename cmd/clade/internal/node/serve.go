@@ -286,7 +286,8 @@ func (f *serveFlags) runWorker(cmd *cobra.Command) error {
 	diskCaps, logDelay := outside.FollowSpeed()
 	r, err := daemon.Start(daemon.Options{Dir: f.dir, Config: c, Log: log, VolatileCache: f.volatileCache, FaultSocket: f.faultSocket,
 		HardDisks: f.hardDisks, SocketBytesMax: outside.SocketBytesMax(), Admin: OpenAdmin, Mounted: f.mounted,
-		Offload: outside.OffloadRule(), BeginTurn: outside.SlowTurns(log), DiskCaps: diskCaps, LogDelay: logDelay})
+		Offload: outside.OffloadRule(), BeginTurn: outside.SlowTurns(log), DiskCaps: diskCaps, LogDelay: logDelay,
+		DurableAfter: outside.DurableAfter()})
 	if err != nil {
 		return ctl.LocalError(err)
 	}
