@@ -88,6 +88,7 @@ func addCommands(root *cobra.Command) {
 	group("Recovery and diagnostics", node.NewRecoverCommand(), node.NewStateCommand(), node.NewCheckCommand(),
 		ctl.NewSupportCommand(), initiator.NewBenchCommand())
 	group("Trying Clade", lab.NewCommand())
+	root.AddCommand(host.GuestCommands()...)
 	root.AddCommand(newVersionCommand(), newGenerateCommand(),
 		&cobra.Command{Use: "exit-codes", Short: "Exit codes and JSON errors, for scripts", Long: exitCodes})
 }

@@ -64,7 +64,7 @@ func build(t *testing.T, top, version string) (deb string) {
 	if said, err := cmd.CombinedOutput(); err != nil {
 		t.Fatalf("build.sh: %v\n%s", err, said)
 	}
-	found, err := filepath.Glob(filepath.Join(out, "*.deb"))
+	found, err := filepath.Glob(filepath.Join(out, "clade_*.deb"))
 	if err != nil || len(found) != 1 {
 		t.Fatalf("%v, %v", found, err)
 	}

@@ -28,7 +28,7 @@ func previousDeb(t *testing.T) string {
 func releasedDeb(t *testing.T, source string) string {
 	t.Helper()
 	out := filepath.Join(source, "bin/packages")
-	debs := func() []string { found, _ := filepath.Glob(out + "/*.deb"); return found }
+	debs := func() []string { found, _ := filepath.Glob(out + "/clade_*.deb"); return found }
 	if len(debs()) == 0 {
 		if said, err := exec.Command("make", "-C", source, "packages").CombinedOutput(); err != nil {
 			t.Fatalf("make packages: %v\n%s", err, said)

@@ -95,7 +95,7 @@ func TestEncryptedDisk(t *testing.T) {
 	}
 	_, err = output(within(t, 10*time.Minute), "", "../../cmd/clade/package/build.sh", filepath.Join(dir, "deb"), "amd64")
 	must(t, err)
-	debs, err := filepath.Glob(filepath.Join(dir, "deb", "*.deb"))
+	debs, err := filepath.Glob(filepath.Join(dir, "deb", "clade_*.deb"))
 	must(t, err)
 	node, err := system.With(within(t, 10*time.Minute), dir, debs...)
 	must(t, err)

@@ -46,6 +46,7 @@ var layers = []layer{
 	{"cluster/backup", base + "cluster/core cluster/local cluster/snapcopy cluster/client cluster/admin/lowlevel"},
 	{"cluster/csi", base + "cluster/core cluster/local cluster/client cluster/admin/lowlevel cluster/admin/service " +
 		"cluster/host cluster/backup/blocks"},
+	{"cluster/vm", base + "cluster/core cluster/local cluster/client cluster/admin/lowlevel"},
 	{"cluster", ""},
 	{"integration", "aoe raid store membership cluster"},
 	{"cmd", "aoe raid store membership cluster"},

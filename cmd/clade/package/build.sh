@@ -61,7 +61,7 @@ for arch; do
 	find "$stage" -type f -exec chmod 644 {} +
 	chmod 755 "$usr/bin/clade"
 	install -d -m 755 "$usr/sbin" "$usr/share/clade"
-	install -m 755 "$here/fence_clade_check" "$here/clade-backup" "$here/clade-smart" "$usr/share/clade/"
+	install -m 755 "$here"/{fence_clade_check,clade-backup,clade-smart,libvirt-hook} "$usr/share/clade/"
 	ln -s ../bin/clade "$usr/sbin/fence_clade" # Pacemaker looks for its agents there
 	ln -s clade-fence.1.gz "$usr/share/man/man1/fence_clade.1.gz"
 	find "$stage" -exec touch -hd "@$epoch" {} +
@@ -73,6 +73,25 @@ for arch; do
 	top=clade-$VERSION-linux-$arch
 	(cd "$stage" && tar --sort=name --mtime="@$epoch" --owner=0 --group=0 --numeric-owner --transform "s,^\(usr\|other\),$top," -c usr other) | gzip -9n >"$out/$top.tar.gz"
 done
+
+say "deb of the storage plugin for Proxmox VE"
+usr=$work/proxmox/usr
+install -D -m 644 -t "$usr/share/perl5/PVE/Storage/Custom" "$here/proxmox/CladePlugin.pm"
+install -D -m 644 -t "$usr/share/doc/clade-proxmox" "$here/proxmox/copyright"
+sed "s/^clade /clade-proxmox /; s/@VERSION@/$VERSION/; s/@DATE@/$(date -u -R -d "@$epoch")/" "$here/changelog" |
+	gzip -9n >"$usr/share/doc/clade-proxmox/changelog.Debian.gz"
+for unit in clade.service clade@.service; do
+	mkdir -p "$usr/lib/systemd/system/$unit.d"
+	{
+		echo "# A needed node outlasts the guests of the other hosts, which may take minutes to shut down."
+		printf '[Service]\nTimeoutStopSec=630\nExecStart=\n'
+		sed -n '/^ExecStart=/s/--stop-wait [^ ]*/--stop-wait 10m/p' "$here/$unit"
+	} >"$usr/lib/systemd/system/$unit.d/proxmox.conf"
+done
+chmod -R u=rwX,go=rX "$usr"
+find "$usr" -exec touch -hd "@$epoch" {} +
+sed "s,@VERSION@,$VERSION,; s,@USR@,$usr," "$here/proxmox/nfpm.yaml" >"$work/nfpm.yaml"
+(cd "$here/proxmox" && nfpm package --config "$work/nfpm.yaml" --packager deb --target "$out/")
 
 for system in "${clients[@]}"; do
 	say "tarball for $system"

@@ -18,3 +18,6 @@ func NewCommand() *cobra.Command {
 	cmd.AddCommand(ctl.HostCommands()...)
 	return cmd
 }
+
+// GuestCommands returns nothing, because the hypervisors need Linux.
+func GuestCommands() []*cobra.Command { return nil }

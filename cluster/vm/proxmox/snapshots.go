@@ -1,0 +1,154 @@
+//go:build linux
+
+package proxmox
+
+import (
+	"context"
+	"crypto/sha256"
+	"fmt"
+	"strings"
+
+	"clade/cluster/api"
+	"clade/cluster/client"
+	"clade/cluster/core/groups"
+	"clade/cluster/refusal"
+)
+
+const (
+	// snapshotPrefix keeps Proxmox's snapshots apart from those of schedules, backups and operators:
+	// it can neither collide with one of those, nor delete one.
+	snapshotPrefix   = "pve."
+	templateSnapshot = "__base__"
+)
+
+func (s *storage) snapshotName() string { return snapshotPrefix + s.Snapshot }
+
+func (s *storage) snapshot(ctx context.Context) error {
+	v, err := s.find(ctx, s.Disk)
+	if err != nil {
+		return err
+	}
+	_, err = s.Cluster.CreateSnapshot(ctx, byID(v), api.SnapshotSpec{Name: s.snapshotName(), Exclusive: true})
+	if api.HasCode(err, api.CodeExists) {
+		return refusal.Refuse(refusal.Exists, "If an interrupted task has left it: "+
+			refusal.Command("snapshot", "delete", v.Name+"@"+s.snapshotName()),
+			"%s already has a snapshot %s", s.Disk, s.Snapshot)
+	}
+	return err
+}
+
+func (s *storage) findSnapshot(ctx context.Context) (v *api.Volume, x *api.Snapshot, err error) {
+	if v, err = s.find(ctx, s.Disk); err != nil {
+		return nil, nil, err
+	}
+	err = s.Current(ctx, func(node *client.Client) error {
+		x, err = node.Snapshot(ctx, byID(v), s.snapshotName())
+		return err
+	})
+	return v, x, err
+}
+
+func (s *storage) deleteSnapshot(ctx context.Context) error {
+	v, x, err := s.findSnapshot(ctx)
+	if isMissing(err) {
+		return nil
+	}
+	if err != nil {
+		return err
+	}
+	if err := s.deleteViews(ctx, x.Clones); err != nil {
+		return err
+	}
+	_, err = s.Cluster.DeleteSnapshot(ctx, byID(v), x.ID, api.ActionOptions{})
+	return err
+}
+
+// rollback also deletes the snapshot that would undo it, because Proxmox never would. Until then, a
+// label names the last such snapshot that an operator's rollback has left, so that a repetition
+// finds the one of an interrupted attempt.
+func (s *storage) rollback(ctx context.Context) error {
+	v, x, err := s.findSnapshot(ctx)
+	if err != nil {
+		return err
+	}
+	if _, err := s.Cluster.Rollback(ctx, byID(v), x.ID, api.RollbackOptions{DryRun: true, Force: true}); err != nil {
+		return err
+	}
+	if err := s.vacate(ctx, v); err != nil {
+		return err
+	}
+	last, err := s.deleteLeftUndo(ctx, v)
+	if err != nil {
+		return err
+	}
+	if err := s.label(ctx, v, labelUndo, last); err != nil {
+		return err
+	}
+	result, err := s.Cluster.Rollback(ctx, byID(v), x.ID, api.RollbackOptions{})
+	if err == nil && result.UndoSnapshot != "" {
+		_, err = s.Cluster.DeleteSnapshot(ctx, byID(v), result.UndoSnapshot, api.ActionOptions{})
+	}
+	if err != nil {
+		return err
+	}
+	return s.label(ctx, v, labelUndo, "")
+}
+
+// deleteLeftUndo returns the value for labelUndo. The names of such snapshots sort by time.
+func (s *storage) deleteLeftUndo(ctx context.Context, v *api.Volume) (last string, _ error) {
+	snapshots, err := s.Cluster.Snapshots(ctx, byID(v))
+	last = groups.UndoPrefix
+	after := v.Labels[labelUndo]
+	for _, x := range snapshots {
+		switch {
+		case !strings.HasPrefix(x.Name, groups.UndoPrefix):
+		case after != "" && x.Name > after:
+			after = ""
+			_, err = s.Cluster.DeleteSnapshot(ctx, byID(v), x.ID, api.ActionOptions{})
+		default:
+			last = max(last, x.Name)
+		}
+	}
+	return last, err
+}
+
+// A view is a temporary clone through which one host reads a snapshot, because NVMe/TCP has no
+// exports. A container's backup never deactivates its view.
+const viewInfix = "view-"
+
+func (s *storage) viewName(x *api.Snapshot, host string) string {
+	sum := sha256.Sum256([]byte(x.Volume + "\n" + x.ID + "\n" + host))
+	return s.volumeName(fmt.Sprintf("%s%x", viewInfix, sum[:8]))
+}
+
+// view returns this host's view of the request's snapshot, and creates it if necessary.
+func (s *storage) view(ctx context.Context, self string) (*api.Volume, error) {
+	v, x, err := s.findSnapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	name := s.viewName(x, self)
+	view, err := s.Volume(ctx, name)
+	if isMissing(err) {
+		return s.Cluster.Clones().Create(ctx, byID(v), api.CloneSpec{Snapshot: x.ID, VolumeSpec: api.VolumeSpec{
+			Name: name, Access: api.AccessNobody, Labels: map[string]string{labelView: s.Prefix}}})
+	}
+	if err == nil && view.Labels[labelView] != s.Prefix {
+		return nil, fmt.Errorf("volume %s does not belong to storage %s", name, s.Storage)
+	}
+	return view, err
+}
+
+// deleteViews deletes those of the volumes that are views of this storage.
+func (s *storage) deleteViews(ctx context.Context, names []string) error {
+	for _, name := range names {
+		v, err := s.Volume(ctx, name)
+		if err == nil && v.Labels[labelView] == s.Prefix {
+			err = s.delete(ctx, v, api.DeleteOptions{SkipTrash: true})
+		}
+		if err != nil && !isMissing(err) {
+			return err
+		}
+	}
+	return nil
+}
