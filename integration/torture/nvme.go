@@ -24,6 +24,7 @@ const (
 	sweeperMAC = sessions + iota
 	snapshotterMAC
 	checkerMAC
+	eagerMAC
 	attachedMACs
 )
 

@@ -234,6 +234,13 @@ func (r *run) startLoad(ctx, io context.Context, wg *sync.WaitGroup) {
 	c := &control{host: r.host, shelf: r.lab.Spec.Shelf, slot: loadedSlots + 1, rnd: rand.New(rand.NewPCG(r.cfg.Seed, 3)), counts: &r.counts, io: io,
 		busy: &r.controlling, bad: func(what string, err error) { r.violation(what, err, nil) }}
 	wg.Go(func() { c.run(ctx) })
+	if s := r.lab.Spec; s.SANPaths > 1 && s.LinkRate == 0 { // a limited link would delay frames
+		wg.Go(func() {
+			if err := r.eagerHost(ctx, io); err != nil && io.Err() == nil {
+				r.violation("the host that retransmits eagerly", err, nil)
+			}
+		})
+	}
 	if r.cfg.Snapshots {
 		wg.Go(func() {
 			if err := r.snapshots(ctx, io); err != nil && io.Err() == nil {
