@@ -273,11 +273,9 @@ func (c *BackupSchedule) Subjects(s *State) (subjects []Subject) {
 	if c.Subject != (Subject{}) {
 		return []Subject{c.Subject}
 	}
-	key, value, _ := strings.Cut(c.Label, "=")
 	for _, v := range s.Volumes {
-		switch g, has := s.Groups.Of(v.ID()), v.Labels[key]; {
-		case v.Trash != nil:
-		case key != "" && (has == "" || has != cmp.Or(value, has)):
+		switch g := s.Groups.Of(v.ID()); {
+		case !v.SelectedBy(c.Label):
 		case g != nil:
 			subjects = append(subjects, Subject{Group: g.ID})
 		default:
@@ -303,7 +301,6 @@ func (c *BackupSchedule) check(s *State) error {
 	if !c.Keep.Off() {
 		err = s.Backups().Writable(c.Repository)
 	}
-	key, value, _ := strings.Cut(c.Label, "=")
 	switch k := c.Keep; {
 	case err != nil:
 		return err
@@ -314,7 +311,7 @@ func (c *BackupSchedule) check(s *State) error {
 	case c.Label != "" && c.Subject != Subject{}:
 		return fmt.Errorf("a schedule selects by name or by label, not both: %w", ErrInvalid)
 	case c.Label != "":
-		return Labels{key: cmp.Or(value, "any")}.Valid()
+		return checkSelector(c.Label)
 	case c.Subject != Subject{} && !k.Off():
 		return c.Subject.check(s)
 	}

@@ -29,21 +29,13 @@ func (k BackupKeep) period(ms int64) (startMs, lengthMs int64) {
 	case k.Weekly > 0:
 		return ms - (ms+3*dayMs)%weekMs, weekMs // 1970 began three days after a Monday
 	}
-	return ms - ms%dayMs - daysIntoMonth(ms/dayMs)*dayMs, 31 * dayMs
+	return ms - ms%dayMs - clustertime.DaysIntoMonth(ms/dayMs)*dayMs, 31 * dayMs
 }
 
 // Outlasts reports whether that many days can pass between two scheduled backups.
 func (k BackupKeep) Outlasts(days uint16) bool {
 	_, lengthMs := k.period(0)
 	return lengthMs >= int64(days)*dayMs
-}
-
-// daysIntoMonth converts days since 1970, because pure code cannot import package time. It counts
-// years from March, so that leap days come last and each five months have 153 days.
-func daysIntoMonth(days int64) int64 {
-	ofCentury := (4*(days+719468) + 3) % 146097 / 4
-	ofYear := (4*ofCentury + 3) % 1461 / 4
-	return (5*ofYear + 2) % 153 / 5
 }
 
 // inFuture tolerates the usual differences between the nodes' clocks.

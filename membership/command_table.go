@@ -91,6 +91,7 @@ var commands = byName(
 	operators[GroupRemove]("group_remove"),
 	operators[GroupDelete]("group_delete"),
 	operators[GroupSchedule]("group_schedule"),
+	nodes[SnapshotRule]("snapshot_rule"),
 	operators[GroupClone]("group_clone"),
 	core[GroupRollback]("group_rollback"),
 	core[MemberRolledBack]("member_rolled_back"),

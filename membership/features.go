@@ -140,7 +140,9 @@ const (
 
 	CapShared     Capability = 17 // Access.Shared; an upgrade closes new volumes to all hosts
 	CapAutoStrict Capability = 17 // volumes are strict unless all nodes are physical machines
-	CapSeals      Capability = 17 // the tree blocks of a block map identify themselves
+
+	CapSnapshotRules Capability = 17 // SnapshotRule; SetSchedule.Monthly and Delete
+	CapSeals         Capability = 17 // the tree blocks of a block map identify themselves
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -48,7 +48,10 @@ type SetSchedule struct {
 	Hourly uint16 `json:"hourly"`
 	Daily  uint16 `json:"daily"`
 	Weekly uint16 `json:"weekly"`
-	Wait   bool   `json:"wait,omitempty"` // on full disks, the newest set that is older than a day stays
+
+	Monthly uint16 `json:"monthly,omitempty"` // this and Delete: feature level 17
+	Wait    bool   `json:"wait,omitempty"`
+	Delete  bool   `json:"delete_when_full,omitempty"`
 
 	Timezone string `json:"timezone,omitempty"` // empty: UTC
 }
@@ -68,6 +71,8 @@ type Groups struct {
 	Detached []DetachedMember `json:"detached,omitempty"`
 	// Backups is here because its rows own sets, and change together with them. Feature level 12.
 	Backups Backups `json:"backups,omitzero"`
+	// Rules are sorted by label, in descending order. Feature level 17.
+	Rules []SnapshotRule `json:"snapshot_rules,omitempty"`
 
 	byVolume map[raid.VolumeID]GroupID // only for lookups
 }
@@ -412,31 +417,19 @@ type GroupSchedule struct {
 // CommandType returns the tag on the wire.
 func (*GroupSchedule) CommandType() string { return "group_schedule" }
 
-func (c *GroupSchedule) needs() Capability {
-	if c.Schedule.Timezone != "" {
-		return CapScheduleZones
-	}
-	return CapGroups
-}
+func (c *GroupSchedule) needs() Capability { return max(CapGroups, c.Schedule.Needs()) }
 
 // Text is the command line.
 func (c *GroupSchedule) Text(s *State) string {
-	return fmt.Sprintf("group schedule %s --hourly %d --daily %d --weekly %d",
-		s.Groups.Name(c.Group), c.Schedule.Hourly, c.Schedule.Daily, c.Schedule.Weekly) +
-		timezoneFlag(c.Schedule.Timezone)
+	return "group schedule " + s.Groups.Name(c.Group) + c.Schedule.flags()
 }
-
-func (k SetSchedule) sets() int { return int(k.Hourly) + int(k.Daily) + int(k.Weekly) }
 
 func (c *GroupSchedule) apply(s *State, _ Header) Result {
 	g, err := s.Groups.edit(c.Group)
 	if err != nil {
 		return Result{Err: err}
 	}
-	if n := c.Schedule.sets(); n > MaxScheduledSets {
-		return void("a group's schedule keeps at most %d snapshots, not %d: %w", MaxScheduledSets, n, ErrInvalid)
-	}
-	if err := CheckTimezone(c.Schedule.Timezone); err != nil {
+	if err := c.Schedule.check(); err != nil {
 		return Result{Err: err}
 	}
 	if g.Schedule.sets() == 0 {

@@ -55,7 +55,17 @@ type Schedule struct {
 	Hourly uint16 `json:"hourly" required:"false"`
 	Daily  uint16 `json:"daily" required:"false"`
 	Weekly uint16 `json:"weekly" required:"false"`
-	Wait   bool   `json:"wait" required:"false" doc:"On full disks, keep a day-old snapshot and let writes wait"`
+
+	Monthly uint16 `json:"monthly,omitempty"`
+	Wait    bool   `json:"wait" required:"false" doc:"On full disks, writes wait. Ignored in requests"`
+	Delete  bool   `json:"delete_when_full,omitempty" doc:"On full disks, delete snapshots and recovery points"`
 
 	Timezone string `json:"timezone,omitempty" doc:"Days and weeks begin in this IANA time zone. Default: UTC"`
+}
+
+// SnapshotRule schedules snapshots of the volumes with a label, or of all, including future ones.
+type SnapshotRule struct {
+	Label    string   `json:"label,omitempty" doc:"KEY=VALUE, or KEY"`
+	All      bool     `json:"all,omitempty"`
+	Schedule Schedule `json:"schedule" doc:"Without counts, a request removes the schedule"`
 }

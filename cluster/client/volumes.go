@@ -130,6 +130,17 @@ func (c *Client) Schedule(ctx context.Context, volume string) (*api.Schedule, er
 	return get[*api.Schedule](ctx, c, "volumes", volume, "schedule")
 }
 
+// SnapshotRules lists the snapshot schedules for labels and for all volumes.
+func (c *Client) SnapshotRules(ctx context.Context) ([]api.SnapshotRule, error) {
+	return get[[]api.SnapshotRule](ctx, c, "snapshot-schedules")
+}
+
+// SetSnapshotRule adds, replaces or removes the snapshot schedule of a label, or of all volumes.
+func (c *Client) SetSnapshotRule(ctx context.Context, x api.SnapshotRule, opt api.ActionOptions) (*api.Result, error) {
+	q := request{method: http.MethodPost, path: path("snapshot-schedules"), options: opt, body: x}
+	return call[*api.Result](ctx, c, q)
+}
+
 // SetSchedule replaces a volume's snapshot schedule.
 func (c *Client) SetSchedule(ctx context.Context, volume string, schedule api.Schedule) (*api.Schedule, error) {
 	q := request{method: http.MethodPut, path: path("volumes", volume, "schedule"), body: schedule}

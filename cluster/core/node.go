@@ -189,6 +189,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.copiesStep()
 	n.disks.keepsStep(n.now, n.group.State())
 	reclaimStep(n)
+	firstPoolsStep(n)
 	n.floors.step(&n.ready, n.vols, n.book.machine.wallMs(n.now))
 	for v := range n.vols.due(n.front) {
 		n.disks.growStep(n.now, n.group.State(), v)

@@ -23,6 +23,8 @@ import (
 //  5. The short volume discards the recovery points that it holds as a primary.
 //  6. Other primaries do.
 //
+// Steps 3 to 6 concern only the volumes for which an operator has chosen --when-full delete.
+//
 // A step that would not help is skipped (mapped/gain.go), and each deletion waits until the
 // previous one has taken effect (mapped/eviction.go).
 //
@@ -106,6 +108,8 @@ func anyPressure(fr *front.Front, book *peerBook) bool {
 type reclaimer struct {
 	dueNs    int64
 	pressure bool // at the last step, so the volumes may have to be told that it is over
+
+	firstPoolsNs int64 // when firstPoolsStep is due
 
 	awaitedNs map[raid.VolumeID]int64 // since when writes have waited for each volume that is shrinking
 }

@@ -32,7 +32,7 @@ func (l *lab) hourly(vol raid.VolumeID, write func(hour byte)) []string {
 	for hour := range byte(3) {
 		write(hour)
 		l.setWall(1e12 + int64(hour)*3600_000)
-		l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 5}})
+		l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 5, Delete: true}})
 		l.pass(400 * ms)
 	}
 	return l.listed(vol)
@@ -265,7 +265,7 @@ func TestRetentionWaitsForATransfer(t *testing.T) {
 	q := wire.TransferRequest{Step: wire.StepChanges}
 	_, _ = hex.Decode(q.Stream.ID[:], []byte(l.mustSnap(vol, wire.SnapshotList, "")[0].ID))
 	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotTransfer, Transfer: &q})
-	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 3}})
+	l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 3, Delete: true}})
 	l.setWall(1e12 + 3*3600_000)
 	if l.pass(second); len(l.listed(vol)) != 4 {
 		t.Errorf("while %s is being sent, there are %v", names[0], l.listed(vol))

@@ -104,7 +104,7 @@ func (w *world) startGrouper(separate bool) {
 	}
 	if w.shape.volumes[0].tight { // there is something to give way
 		w.operate("group_schedule", &membership.GroupSchedule{Group: theGroup,
-			Schedule: membership.SetSchedule{Hourly: 5}})
+			Schedule: membership.SetSchedule{Hourly: 5, Delete: true}})
 	}
 	w.inject.calm = false
 	g.tick()
@@ -199,7 +199,7 @@ func (g *grouper) change(s *membership.State) {
 	case target != nil && (x < 6 || x > 16) && !g.cloned && !g.w.shape.recovers:
 		g.clone(s, target)
 	case x == 6:
-		keep := membership.SetSchedule{Hourly: uint16(g.rnd.IntN(3)), Wait: g.rnd.chance(0.3)}
+		keep := membership.SetSchedule{Hourly: uint16(g.rnd.IntN(3)), Delete: !g.rnd.chance(0.3)}
 		c := &membership.GroupSchedule{Group: theGroup, Schedule: keep}
 		g.ask(s, "schedule", proposal("group_schedule", c), nil)
 	case x < 16:

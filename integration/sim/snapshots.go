@@ -309,7 +309,7 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 			k.later()
 		})
 	case x < 10:
-		keep := &wire.Schedule{Hourly: uint16(k.rnd.IntN(3)), Wait: k.rnd.chance(0.3)}
+		keep := &wire.Schedule{Hourly: uint16(k.rnd.IntN(3)), Delete: !k.rnd.chance(0.3)}
 		k.ask(h, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: keep}, func(wire.AdminReply) { k.later() })
 	default:
 		k.number++

@@ -279,7 +279,7 @@ func TestResultsOfSnapshotOperations(t *testing.T) {
 	if err := CheckName("vor dem Umzug (2. Versuch) – 早"); err != nil {
 		t.Error(err)
 	}
-	keep := Schedule{Hourly: 24, Daily: 7, Weekly: 4, Wait: true}
+	keep := Schedule{Hourly: 24, Daily: 7, Weekly: 4, Monthly: 240, Delete: true}
 	s.ask(func(t uint64) { s.m.Snapshots.SetSchedule(t, keep) })
 	part := Copy{ID: [16]byte{4}, Base: [16]byte{1}, Done: 99}
 	s.begin(part.ID, part.Base)

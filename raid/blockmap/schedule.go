@@ -9,9 +9,19 @@ import (
 
 // Schedule says how many snapshots are taken and kept automatically. The zero value takes none.
 type Schedule struct {
-	Hourly, Daily, Weekly uint16
-	Wait                  bool   // when space runs out, keep the newest snapshot older than a day, and let writes wait
-	Timezone              string // IANA name of the zone in which periods begin; empty: UTC
+	Hourly, Daily, Weekly, Monthly uint16
+
+	Wait     bool   // decides nothing: see WithWait
+	Delete   bool   // when space runs out, snapshots are deleted; otherwise writes wait
+	Timezone string // IANA name of the zone in which periods begin; empty: UTC
+}
+
+// WithWait returns the schedule with Wait derived from Delete. Operators see that field, and owners
+// of earlier releases obey it during an upgrade. Their default was to delete, so a stored false is
+// no choice of an operator.
+func (s Schedule) WithWait() Schedule {
+	s.Wait = !s.Off() && !s.Delete
+	return s
 }
 
 const (
@@ -19,30 +29,41 @@ const (
 	dayMs  = 24 * hourMs
 	weekMs = 7 * dayMs
 	monday = 4 * dayMs // 1970 began on a Thursday: this is the first Monday
+
+	monthMs = 31 * dayMs // at most
+
+	storedWait, storedDelete = 1, 2
 )
 
 // Off reports whether the schedule takes no snapshots.
-func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
+func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 && s.Monthly == 0 }
 
 func (s *Schedule) encode(b []byte) {
 	binary.LittleEndian.PutUint16(b, s.Hourly)
 	binary.LittleEndian.PutUint16(b[2:], s.Daily)
 	binary.LittleEndian.PutUint16(b[4:], s.Weekly)
-	if s.Wait {
-		b[6] = 1
+	if s.Delete {
+		b[6] = storedDelete
+	} else if s.Wait {
+		b[6] = storedWait
 	}
+	b[7] = uint8(s.Monthly)
 }
 
 func (s *Schedule) decode(b []byte) {
 	le := binary.LittleEndian
-	*s = Schedule{Hourly: le.Uint16(b), Daily: le.Uint16(b[2:]), Weekly: le.Uint16(b[4:]), Wait: b[6] == 1}
+	*s = Schedule{Hourly: le.Uint16(b), Daily: le.Uint16(b[2:]), Weekly: le.Uint16(b[4:]), Monthly: uint16(b[7]),
+		Wait: b[6] == storedWait, Delete: b[6] == storedDelete}
 }
 
-// period returns the hour, day or week that contains a time.
+// period returns the hour, day, week or month that contains a time.
 func (s Schedule) period(clock clustertime.Clock, ms, length int64) int64 {
 	ms = clock.Local(s.Timezone, ms, length)
-	if length == weekMs {
+	switch length {
+	case weekMs:
 		ms -= monday
+	case monthMs:
+		return ms/dayMs - clustertime.DaysIntoMonth(ms/dayMs)
 	}
 	n := ms / length
 	if ms%length < 0 {
@@ -58,18 +79,20 @@ func (s Schedule) shortest() int64 {
 		return hourMs
 	case s.Daily > 0:
 		return dayMs
+	case s.Weekly > 0:
+		return weekMs
 	}
-	return weekMs
+	return monthMs
 }
 
 // LongestMs returns how far back the schedule's snapshots reach, but at least an hour.
 func (s Schedule) LongestMs() int64 {
-	return max(int64(s.Hourly)*hourMs, int64(s.Daily)*dayMs, int64(s.Weekly)*weekMs, hourMs)
+	return max(int64(s.Hourly)*hourMs, int64(s.Daily)*dayMs, int64(s.Weekly)*weekMs, int64(s.Monthly)*monthMs, hourMs)
 }
 
 // Due reports whether a snapshot is due: the last scheduled snapshot, even if it has been deleted,
 // belongs to another period. After a pause only one snapshot is taken, not all that were missed.
-// None is due while the volume is full, because it would have to be deleted immediately.
+// None is due while the volume is full, because it would leave even less space for writes.
 func (s Schedule) Due(clock clustertime.Clock, lastMs int64, full bool) bool {
 	if s.Off() || full {
 		return false
@@ -78,9 +101,9 @@ func (s Schedule) Due(clock clustertime.Clock, lastMs int64, full bool) bool {
 }
 
 // Surplus returns the scheduled snapshot to delete after a new one was taken; ok is false if there
-// is none. The schedule keeps the first snapshot of each of the most recent hours, days and weeks
-// that have snapshots. It counts each period once, so a pause cannot empty the list, and it keeps
-// extra periods after a jump of the clock.
+// is none. The schedule keeps the first snapshot of each of the most recent hours, days, weeks and
+// months that have snapshots. It counts each period once, so a pause cannot empty the list, and it
+// keeps extra periods after a jump of the clock.
 func (s Schedule) Surplus(clock clustertime.Clock, have []Snapshot) (gen uint32, ok bool) {
 	return s.surplus(clock, scheduled(have))
 }
@@ -105,7 +128,7 @@ func (s Schedule) surplus(clock clustertime.Clock, list []Snapshot) (gen uint32,
 	for _, p := range []struct {
 		length int64
 		n      uint16
-	}{{hourMs, s.Hourly}, {dayMs, s.Daily}, {weekMs, s.Weekly}} {
+	}{{hourMs, s.Hourly}, {dayMs, s.Daily}, {weekMs, s.Weekly}, {monthMs, s.Monthly}} {
 		first := map[int64]uint32{} // by period
 		count := int(p.n) + clock.ExtraPeriods(int(p.n), p.length)
 		for _, x := range list {
@@ -126,22 +149,11 @@ func (s Schedule) surplus(clock clustertime.Clock, list []Snapshot) (gen uint32,
 }
 
 // Expendable returns the scheduled snapshots that may be deleted when the disks are full, oldest
-// first. With Wait, the newest one that is older than a day stays, or the oldest if none is. When
-// the space is for another volume, the newest stays too, so that one runaway volume cannot erase
-// the history of the whole cluster.
-func (s Schedule) Expendable(nowMs int64, have []Snapshot, forOther bool) (out []Snapshot) {
-	list := scheduled(have)
-	last := uint32(0)
-	if s.Wait {
-		for _, x := range list {
-			last = x.Gen
-			if nowMs-x.TimeMs > dayMs {
-				break
-			}
-		}
-	}
-	for i, x := range slices.Backward(list) {
-		if x.Gen != last && (i > 0 || !forOther) {
+// first: none without Delete. When the space is for another volume, the newest stays, so that one
+// runaway volume cannot erase the history of the whole cluster.
+func (s Schedule) Expendable(have []Snapshot, forOther bool) (out []Snapshot) {
+	for i, x := range slices.Backward(scheduled(have)) {
+		if s.Delete && (i > 0 || !forOther) {
 			out = append(out, x)
 		}
 	}

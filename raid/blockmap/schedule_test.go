@@ -1,8 +1,10 @@
 package blockmap
 
 import (
+	"fmt"
 	"slices"
 	"testing"
+	"time"
 
 	"clade/raid/clustertime"
 )
@@ -87,17 +89,16 @@ func TestWhichSnapshotsAreExpendable(t *testing.T) {
 		have = append(have, Snapshot{Gen: uint32(i + 1), TimeMs: start + int64(i)*10*hourMs, Flags: Scheduled})
 	}
 	have[2].Flags = 0
-	now := start + 41*hourMs
 	for _, c := range []struct {
 		s        Schedule
 		forOther bool
 		want     []uint32
 	}{
-		{Schedule{Hourly: 1}, false, []uint32{1, 2, 4, 5}}, {Schedule{Hourly: 1, Wait: true}, false, []uint32{1, 4, 5}},
-		{Schedule{Hourly: 1}, true, []uint32{1, 2, 4}}, {Schedule{Hourly: 1, Wait: true}, true, []uint32{1, 4}},
+		{Schedule{Hourly: 1, Delete: true}, false, []uint32{1, 2, 4, 5}}, {Schedule{Hourly: 1}, false, nil},
+		{Schedule{Hourly: 1, Delete: true}, true, []uint32{1, 2, 4}}, {Schedule{Hourly: 1, Wait: true}, true, nil},
 	} {
 		var gone []uint32
-		for _, x := range c.s.Expendable(now, have, c.forOther) {
+		for _, x := range c.s.Expendable(have, c.forOther) {
 			gone = append(gone, x.Gen)
 		}
 		if !slices.Equal(gone, c.want) {
@@ -106,14 +107,28 @@ func TestWhichSnapshotsAreExpendable(t *testing.T) {
 	}
 }
 
-func TestWaitingKeepsASnapshotOnTheFirstDay(t *testing.T) {
-	s := Schedule{Hourly: 24, Wait: true}
-	have := []Snapshot{{Gen: 1, TimeMs: start, Flags: Scheduled}, {Gen: 2, TimeMs: start + hourMs, Flags: Scheduled}}
-	if gone := s.Expendable(start+2*hourMs, have, false); len(gone) != 1 || gone[0].Gen != 2 {
-		t.Errorf("of two, %v are deleted, want the newer one", gone)
-	}
-	if gone := s.Expendable(start+2*hourMs, have[:1], false); len(gone) > 0 {
-		t.Errorf("the last one is deleted: %v", gone)
+func TestAMonthlyScheduleKeepsTheFirstSnapshotOfEachMonth(t *testing.T) {
+	for s, want := range map[Schedule]string{
+		{Monthly: 3}:           "[01-01 02-01 03-01]",
+		{Daily: 2, Monthly: 2}: "[02-01 03-01 03-04 03-05]",
+	} {
+		var have []Snapshot
+		lastMs, first := int64(0), time.Date(2027, 11, 20, 0, 0, 0, 0, time.UTC)
+		for day := range 107 { // through a leap day
+			clock := clockAt(first.AddDate(0, 0, day).UnixMilli())
+			if s.Due(clock, lastMs, false) {
+				lastMs = clock.NowMs
+				have = append(have, Snapshot{Gen: uint32(day + 1), TimeMs: lastMs, Flags: Scheduled})
+			}
+			if gen, ok := s.Surplus(clock, have); ok {
+				have = slices.DeleteFunc(have, func(x Snapshot) bool { return x.Gen == gen })
+			}
+		}
+		var days []string
+		for _, x := range have {
+			days = append(days, time.UnixMilli(x.TimeMs).UTC().Format("01-02"))
+		}
+		expect(t, "snapshots", fmt.Sprint(days), want)
 	}
 }
 
@@ -209,5 +224,5 @@ func TestAScheduleKeepsTheFirstSnapshotOfEachPeriod(t *testing.T) {
 	gen, _ := Schedule{Daily: 1}.Surplus(clockAt(midnight+2*hourMs), have)
 	expect(t, "the surplus snapshot", gen, 2)
 	have[0].Flags |= Pinned
-	expect(t, "expendable ones beside a pinned one", len(Schedule{}.Expendable(start, have, false)), 2)
+	expect(t, "expendable ones beside a pinned one", len(Schedule{Delete: true}.Expendable(have, false)), 2)
 }

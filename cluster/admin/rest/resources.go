@@ -255,6 +255,19 @@ func snapshotRoutes(r *router, s *service.Service) {
 		}) (int, *api.Result, error) {
 			return ok(s.PreviewSchedule(ctx, in.Name, in.Body))
 		})
+	handle(r, endpoint{"GET /v1/snapshot-schedules", "listSnapshotSchedules",
+		"List the snapshot schedules for labels and for all volumes", statusOK},
+		func(ctx context.Context, _ *struct{}) (int, []api.SnapshotRule, error) {
+			return ok(s.SnapshotRules(ctx))
+		})
+	handle(r, endpoint{"POST /v1/snapshot-schedules", "setSnapshotSchedule",
+		"Set or remove the snapshot schedule for a label, or for all volumes", statusOK},
+		func(ctx context.Context, in *struct {
+			api.ActionOptions
+			Body api.SnapshotRule
+		}) (int, *api.Result, error) {
+			return ok(s.SetSnapshotRule(ctx, in.Body, in.ActionOptions))
+		})
 }
 
 func hostRoutes(r *router, s *service.Service) {

@@ -8,7 +8,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -202,10 +201,6 @@ func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*
 // scheduleCommand finds a group, and checks its new schedule.
 func (s Groups) scheduleCommand(ctx context.Context, name string, x api.Schedule) (
 	*api.Group, *membership.GroupSchedule, error) {
-	if x.Wait && wire.Schedule(x).Off() {
-		return nil, nil,
-			invalid("waiting on full disks needs a schedule: keep hourly, daily or weekly snapshots as well")
-	}
 	g, err := s.latest(ctx, name)
 	if err != nil {
 		return nil, nil, err

@@ -57,6 +57,9 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 		}
 	}
 	old := *cmp.Or(has.Schedule, &wire.Schedule{})
+	if v.Space != nil && v.Space.Ruled != nil && v.Group == "" {
+		old, want = atLeast(old, *v.Space.Ruled), atLeast(want, *v.Space.Ruled)
+	}
 	result := describeScheduleChange(fmt.Sprintf("Volume %s (%s)", v.Address, v.Name), old, want, scheduled)
 	if v.Space == nil && !want.Off() {
 		result.Warnings = append(result.Warnings, "The space for the volume's first snapshot was not checked.")
@@ -151,20 +154,21 @@ func KeptText(s wire.Schedule) string {
 	if s.Off() {
 		return ""
 	}
-	return report.BackupKeepText(api.BackupKeep{Hourly: s.Hourly, Daily: s.Daily, Weekly: s.Weekly})
+	return report.BackupKeepText(api.BackupKeep{Hourly: s.Hourly, Daily: s.Daily, Weekly: s.Weekly,
+		Monthly: s.Monthly})
 }
 
 // ScheduleText continues a sentence about a volume or a group with its schedule.
 func ScheduleText(s wire.Schedule) string {
-	if s.Off() {
-		return "has no schedule"
+	text := "has no schedule"
+	if !s.Off() {
+		text = "keeps " + KeptText(s) + " snapshots"
 	}
-	text := "keeps " + KeptText(s) + " snapshots"
 	if s.Timezone != "" {
 		text += ", in the time zone " + s.Timezone
 	}
-	if s.Wait {
-		text += "; when the disks are full, writes wait"
+	if s.Delete {
+		text += "; when the disks are full, its scheduled snapshots and recovery points are deleted"
 	}
 	return text
 }

@@ -11,6 +11,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
 )
@@ -307,10 +308,12 @@ func (it *replicated) rollback(snapshot string) string {
 
 // scheduled reports whether a schedule takes snapshots of all members while they are primary.
 func (it *replicated) scheduled() bool {
-	if it.group != nil && it.group.Schedule != (api.Schedule{}) {
+	if it.group != nil && !wire.Schedule(it.group.Schedule).Off() {
 		return true
 	}
-	return it.all(func(v *report.VolumeStatus) bool { return v.Space != nil && !v.Space.Schedule.Off() })
+	return it.all(func(v *report.VolumeStatus) bool {
+		return v.Space != nil && (!v.Space.Schedule.Off() || v.Space.Ruled != nil)
+	})
 }
 
 // standInSchedule returns the schedule that keeps as much history as the replica did.

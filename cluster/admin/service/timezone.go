@@ -4,6 +4,7 @@ import (
 	"strings"
 
 	"clade/cluster/api"
+	"clade/cluster/core/wire"
 	"clade/cluster/timetext"
 	"clade/membership"
 )
@@ -27,8 +28,12 @@ func checkTimezone(name string, featureLevel int) (string, error) {
 // checkSchedule returns a snapshot schedule as it is stored.
 func checkSchedule(x api.Schedule, featureLevel int) (_ api.Schedule, err error) {
 	x.Timezone, err = checkTimezone(x.Timezone, featureLevel)
-	if x.Hourly == 0 && x.Daily == 0 && x.Weekly == 0 {
+	if wire.Schedule(x).Off() {
 		x.Timezone = ""
 	}
-	return x, err
+	if err == nil && !membership.SetSchedule(x).Needs().At(featureLevel) {
+		err = fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
+			"monthly snapshots, and deleting snapshots on full disks, need a finished upgrade of the cluster")
+	}
+	return api.Schedule(wire.Schedule(x).WithWait()), err
 }

@@ -53,7 +53,8 @@ func (s *scheduler) step() {
 		}
 	}
 	for _, g := range now.State.Groups.All {
-		due := blockmap.Schedule(g.Schedule).Due(now.Clock, g.TakenMs, false) && now.Ns >= s.retryNs[g.ID]
+		keep := blockmap.Schedule(now.State.ScheduleOf(g))
+		due := keep.Due(now.Clock, g.TakenMs, false) && now.Ns >= s.retryNs[g.ID]
 		if !due || len(g.Volumes) == 0 || g.Rollback != nil || slices.Contains(running, g.ID) {
 			continue
 		}
@@ -119,7 +120,7 @@ func (s *scheduler) prune() {
 func surplus(now Now, id membership.GroupID, pins membership.SetPins) *membership.Set {
 	groups := &now.State.Groups
 	g := groups.Group(id)
-	if g == nil || blockmap.Schedule(g.Schedule).Off() {
+	if g == nil || blockmap.Schedule(now.State.ScheduleOf(g)).Off() {
 		return nil
 	}
 	sets := slices.DeleteFunc(groups.SetsOf(id), func(x *membership.Set) bool { return !groups.Expendable(x, pins) })
@@ -127,7 +128,7 @@ func surplus(now Now, id membership.GroupID, pins membership.SetPins) *membershi
 	for i, x := range sets {
 		list = append(list, blockmap.Snapshot{Gen: uint32(i + 1), TimeMs: x.TimeMs, Flags: blockmap.Scheduled})
 	}
-	gen, ok := blockmap.Schedule(g.Schedule).Surplus(now.Clock, list)
+	gen, ok := blockmap.Schedule(now.State.ScheduleOf(g)).Surplus(now.Clock, list)
 	if !ok {
 		return nil
 	}

@@ -5,6 +5,7 @@ import (
 
 	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
+	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
 )
@@ -18,7 +19,6 @@ type holding struct {
 // holdings lists everything for which a volume holds space beyond its live data, in the order of
 // release. Reclaiming chooses from this list, and status and df show it.
 func holdings(v *Volume, have *blockmap.Result) (list []holding) {
-	nowMs := v.node.clock().SteadyMs(dayMs) // it decides which snapshots are a day old
 	m, parts := v.Map, v.Conf.Pool.Parts
 	var byKind [wire.HoldKinds + 1]holding
 	add := func(kind wire.HoldKind, blocks uint64) *holding {
@@ -36,9 +36,9 @@ func holdings(v *Volume, have *blockmap.Result) (list []holding) {
 		// The map does not count the copied blocks, so this is the most that they can be.
 		add(wire.HoldFlatten, min(m.Flatten.copied(), space.Pool-min(space.Free, space.Pool)))
 	}
-	expendable := expendableKinds(v, have, nowMs)
+	expendable := expendableKinds(v, have)
 	held := heldBlocks(have.Snapshots, m.Blocks.Space(), v.Conf.Pool.Home)
-	m.Member.addExpendable(expendable, have, nowMs)
+	m.Member.addExpendable(expendable, have)
 	for i := range have.Snapshots {
 		s := &have.Snapshots[i]
 		h := add(holdKind(v, s, &have.Link, expendable[s.Gen]), held[i])
@@ -75,23 +75,38 @@ func heldBlocks(snapshots []blockmap.Snapshot, space blockmap.Space, home uint64
 
 // expendableKinds returns the kinds of the snapshots that their schedule or link would delete, by
 // generation.
-func expendableKinds(v *Volume, have *blockmap.Result, nowMs int64) map[uint32]wire.HoldKind {
+func expendableKinds(v *Volume, have *blockmap.Result) map[uint32]wire.HoldKind {
 	kinds := map[uint32]wire.HoldKind{}
-	addScheduled(kinds, have.Keep, have.Snapshots, nowMs)
+	addScheduled(kinds, v.schedule(have), have.Snapshots)
 	for _, s := range replication.Expendable(have) {
 		if have.Link.Pins(s.ID) || !v.Map.Member.pinnedBySibling(&s) {
-			kinds[s.Gen] = wire.HoldPoints
+			kinds[s.Gen] = v.pointKind(have)
 		}
 	}
 	return kinds
 }
 
+// schedule returns the volume's own schedule, together with the cluster's rules that select it.
+func (v *Volume) schedule(have *blockmap.Result) blockmap.Schedule {
+	return blockmap.Schedule(v.node.Known.State.VolumeSchedule(v.Conf, membership.SetSchedule(have.Keep)))
+}
+
+// pointKind returns how the volume holds recovery points, and the snapshots of backups. They give
+// way on full disks only if an operator has chosen that, for the volume or for its group.
+func (v *Volume) pointKind(have *blockmap.Result) wire.HoldKind {
+	s := v.node.Known.State
+	if g := s.Groups.Of(v.ID); v.schedule(have).Delete || (g != nil && s.ScheduleOf(g).Delete) {
+		return wire.HoldPoints
+	}
+	return wire.HoldKeptPoints
+}
+
 // addScheduled adds the snapshots of a list that a schedule would delete to kinds.
-func addScheduled(kinds map[uint32]wire.HoldKind, keep blockmap.Schedule, list []blockmap.Snapshot, nowMs int64) {
-	for _, s := range keep.Expendable(nowMs, list, false) {
+func addScheduled(kinds map[uint32]wire.HoldKind, keep blockmap.Schedule, list []blockmap.Snapshot) {
+	for _, s := range keep.Expendable(list, false) {
 		kinds[s.Gen] = wire.HoldNewest
 	}
-	for _, s := range keep.Expendable(nowMs, list, true) {
+	for _, s := range keep.Expendable(list, true) {
 		kinds[s.Gen] = wire.HoldScheduled
 	}
 }

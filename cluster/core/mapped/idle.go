@@ -34,8 +34,8 @@ func (m *Map) IdleUntilNs(busyNs, intervalNs int64) int64 {
 	case v.Conf.ShrinkStage() != membership.ShrinkNone || v.PoolWant().MostMiB > 0:
 		return 0
 	}
-	snapshotSoon := u.have.Keep.Due(v.node.Known.clockAt(u.lookedNs+intervalNs), u.have.TakenMs, false)
-	if snapshotSoon || u.lookedNs <= busyNs { // or its report would stay outdated
+	snapshotSoon := v.schedule(&u.have).Due(v.node.Known.clockAt(u.lookedNs+intervalNs), u.have.TakenMs, false)
+	if (snapshotSoon && !m.Replica()) || u.lookedNs <= busyNs { // or its report would stay outdated
 		return u.lookedNs + lookNs
 	}
 	return u.lookedNs + intervalNs

@@ -152,12 +152,12 @@ func (g *Member) salvagedBackup(id [16]byte) bool {
 
 // addExpendable adds the members of sets that may give way on full disks to kinds. Each group's
 // schedule decides as a volume's does. The sets of backups go last, with recovery points (B16).
-func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Result, nowMs int64) {
+func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Result) {
 	byGroup := map[membership.GroupID][]blockmap.Snapshot{}
 	for _, s := range have.Snapshots {
 		set := g.state().SetWith(g.v.ID, s.ID)
 		if g.ofBackup(s) {
-			kinds[s.Gen] = wire.HoldPoints
+			kinds[s.Gen] = g.v.pointKind(have)
 		}
 		if set != nil && s.Flags&blockmap.Scheduled != 0 && g.node.Groups.expendable(set) {
 			s.Flags &^= blockmap.Pinned // by the set
@@ -165,7 +165,7 @@ func (g *Member) addExpendable(kinds map[uint32]wire.HoldKind, have *blockmap.Re
 		}
 	}
 	for id, list := range byGroup { // the lists are disjoint, so their order has no effect
-		addScheduled(kinds, blockmap.Schedule(g.state().Group(id).Schedule), list, nowMs)
+		addScheduled(kinds, blockmap.Schedule(g.node.Known.State.ScheduleOf(g.state().Group(id))), list)
 		newest := list[len(list)-1].Gen
 		if kinds[newest] == wire.HoldNewest && g.v.Map.reclaim.siblings.stuck() {
 			kinds[newest] = wire.HoldScheduled // the set is that member's own, too

@@ -12,6 +12,7 @@ import (
 func TestMutations(t *testing.T) {
 	rules.Noticed(t, map[string]string{
 		"SALVAGED_BASE": "TestASalvagedSnapshotIsNoBase",
+		"POINTS_WAIT":   "TestAFullVolumeDeletesNothingByDefault",
 		"B31":           "TestASalvageEndsTheSetOfABackup",
 	})
 }

@@ -10,6 +10,31 @@ import (
 	"clade/raid/blockmap"
 )
 
+// givingWay chooses --when-full delete.
+func (v *served) givingWay() *served {
+	v.must(request{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Delete: true}})
+	return v
+}
+
+func TestAFullVolumeDeletesNothingByDefault(t *testing.T) {
+	for name, hold := range map[string]func(*served){
+		"a scheduled snapshot":            func(v *served) { v.hold("a", blockmap.Scheduled, 100) },
+		"the base of replication":         func(v *served) { v.holdPoint(100) },
+		"a point from before a promotion": func(v *served) { v.hold("a", blockmap.Received, 100) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			v := newVolume(t)
+			hold(v)
+			v.fill(100, 3)
+			v.relieve()
+			expect(t, "snapshots", len(v.stored()), 1)
+			expect(t, "the offer to other volumes", v.Space.Offer.Step, 0)
+			v.givingWay().relieve()
+			v.expectSnapshots("")
+		})
+	}
+}
+
 // hold takes a snapshot that alone holds a number of blocks, because they are then overwritten.
 func (v *served) hold(name string, flags uint32, blocks int) blockmap.Snapshot {
 	v.t.Helper()
@@ -84,7 +109,7 @@ func TestAFullVolumeDeletesOnlyWhatHelpsAndIsExpendable(t *testing.T) {
 		}, "b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := newVolume(t)
+			v := newVolume(t).givingWay()
 			c.setUp(v)
 			before := len(v.stored())
 			v.fill(many, 3)

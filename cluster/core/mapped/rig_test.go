@@ -20,6 +20,7 @@ import (
 )
 
 const (
+	dayMs       = 24 * 3600_000
 	hourNs      = 3600 * second
 	turnNs      = 10 * ms
 	volumeMiB   = 4 // a thin volume of this size starts with a pool of 3 MiB

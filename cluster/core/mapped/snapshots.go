@@ -86,7 +86,7 @@ func NeedsPool(q *wire.SnapshotRequest) bool {
 	if q.Op == wire.SnapshotReplicate {
 		return q.Replication.Op == replication.OpStart
 	}
-	schedules := q.Op == wire.SnapshotSchedule && !q.Schedule.Off()
+	schedules := q.Op == wire.SnapshotSchedule && (!q.Schedule.Off() || q.Schedule.Delete)
 	clonesLiveVolume := q.Op == wire.SnapshotClone && q.Called() == ""
 	return q.Op == wire.SnapshotCreate || schedules || clonesLiveVolume
 }
@@ -251,7 +251,7 @@ func (c *snapshotCall) create() {
 func (c *snapshotCall) listAll() {
 	c.list(func(r blockmap.Result) {
 		out := c.reply(r.Snapshots...)
-		keep := wire.Schedule(r.Keep)
+		keep := wire.Schedule(r.Keep.WithWait())
 		out.Schedule = &keep
 		out.Receiving, out.ClonedFrom = receiving(r.Copying, r.Gen)
 		for i := range r.Snapshots {
@@ -342,8 +342,8 @@ func (c *snapshotCall) remove() {
 
 func (c *snapshotCall) schedule() {
 	out := &wire.SnapshotReply{Schedule: c.q.Schedule}
-	if c.q.Schedule.Timezone != "" && !c.node.Known.State.Has(membership.CapScheduleZones) {
-		c.end(nil, fmt.Errorf("a time zone needs a higher %w: clade upgrade finish", membership.ErrFeature))
+	if !c.node.Known.State.Has(membership.SetSchedule(*c.q.Schedule).Needs()) {
+		c.end(nil, fmt.Errorf("this schedule needs a higher %w: clade upgrade finish", membership.ErrFeature))
 		return
 	}
 	if c.m == nil { // it is switched off

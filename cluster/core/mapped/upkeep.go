@@ -45,7 +45,6 @@ const (
 	fullWaitNs = 120 * second
 	sendingNs  = 30 * second // a transfer that has read nothing for this long has ended
 	overdueNs  = 3600 * second
-	dayMs      = 24 * 3600_000
 
 	fullBlocks = 64 // with more free blocks a write that found no space will find some when it is sent again
 )
@@ -114,7 +113,7 @@ func (v *Volume) Maintain() {
 		m.Member.reconcile(&u.have)
 		v.Space = v.report()
 		switch {
-		case u.busy, v.Conf.Trash != nil, v.prunePoints(), m.Replica():
+		case u.busy, v.Conf.Trash != nil, v.prunePoints(), m.Replica(), m.Receiving() && u.have.Keep.Off():
 		default:
 			v.followSchedule()
 		}
@@ -177,7 +176,7 @@ func (u *upkeep) isSending(nowNs int64, gen uint32) bool {
 func (v *Volume) followSchedule() {
 	m, u, clock := v.Map, &v.Map.upkeep, v.node.clock()
 	nowMs := clock.NowMs
-	keep, gen, drop := u.have.Keep, uint32(0), false
+	keep, gen, drop := v.schedule(&u.have), uint32(0), false
 	if u.prune && !keep.Off() {
 		gen, drop = keep.Surplus(clock, u.have.Snapshots)
 		u.prune = drop
@@ -201,7 +200,8 @@ func (v *Volume) followSchedule() {
 // lack of space is left out, because the status reports that itself.
 func (v *Volume) scheduleError() string {
 	m, u, nowMs := v.Map, &v.Map.upkeep, v.node.nowMs()
-	if nowMs == 0 || m.Replica() || m.Receiving() || !u.have.Keep.Due(v.node.clock(), u.have.TakenMs, m.short()) {
+	due := v.schedule(&u.have).Due(v.node.clock(), u.have.TakenMs, m.short())
+	if nowMs == 0 || m.Replica() || m.Receiving() || !due {
 		u.scheduleErr, u.dueNs = nil, 0
 		return ""
 	}
@@ -264,7 +264,7 @@ func (v *Volume) report() *wire.PoolReport {
 	r, u := m.Blocks.Space(), &m.upkeep
 	out := &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
 		DayBytes:  m.Blocks.Trend(nowMs) * raid.BlockBytes,
-		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep), Deleting: u.deleting,
+		Snapshots: len(u.have.Snapshots), Schedule: wire.Schedule(u.have.Keep.WithWait()), Deleting: u.deleting,
 		Full: m.full() && u.cannotGrow}
 	out.Receiving, out.Parts = m.Receiving(), len(v.Conf.Pool.Parts)
 	out.Clone, out.Sweep = m.Origin.report(), v.sweepReport()
@@ -277,12 +277,8 @@ func (v *Volume) report() *wire.PoolReport {
 		if s.Flags&blockmap.Temporary == 0 {
 			out.NewestMs = s.TimeMs
 		}
-		if s.Flags&blockmap.Scheduled == 0 {
-			continue
-		}
-		out.Scheduled++
-		if nowMs-s.TimeMs > dayMs {
-			out.DayOld++
+		if s.Flags&blockmap.Scheduled != 0 {
+			out.Scheduled++
 		}
 	}
 	return out

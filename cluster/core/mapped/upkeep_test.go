@@ -226,10 +226,6 @@ func TestAShorterRetentionAppliesWithTheNextSnapshot(t *testing.T) {
 	expect(t, "before it", v.scheduledHours(), "012")
 	v.skip(hourNs)
 	expect(t, "after it", v.scheduledHours(), "3")
-	expect(t, "a day old", v.Space.DayOld, 0)
-	keepHourly(v, 0)
-	v.skip(25 * hourNs)
-	expect(t, "a day old later", v.Space.DayOld, 1)
 }
 
 func TestATimeZoneNeedsItsFeatureLevel(t *testing.T) {

@@ -54,13 +54,17 @@ func addGroups(w *View, out *Status) {
 func groupOf(w *View, g *membership.Group) api.Group {
 	s := w.State
 	out := api.Group{ID: uint64(g.ID), Name: g.Name, Volumes: namesOf(s, g.Volumes), VolumeIDs: []uint64{},
-		Schedule: api.Schedule(g.Schedule)}
+		Schedule: api.Schedule(blockmap.Schedule(g.Schedule).WithWait())}
 	for _, vol := range g.Volumes {
 		out.VolumeIDs = append(out.VolumeIDs, uint64(vol))
 	}
 	dueSinceMs := w.WallMs - scheduleGraceMs
-	out.ScheduleOverdue = len(g.Volumes) > 0 && max(g.TakenMs, g.ScheduledMs) < dueSinceMs &&
-		blockmap.Schedule(g.Schedule).Due(w.clock().At(dueSinceMs), g.TakenMs, false)
+	changedMs := max(g.TakenMs, g.ScheduledMs)
+	for _, rule := range s.Groups.Rules {
+		changedMs = max(changedMs, rule.TimeMs)
+	}
+	out.ScheduleOverdue = len(g.Volumes) > 0 && changedMs < dueSinceMs &&
+		blockmap.Schedule(s.ScheduleOf(g)).Due(w.clock().At(dueSinceMs), g.TakenMs, false)
 	if r := g.Rollback; r != nil {
 		out.Closed = "its rollback waits for " + membership.ShortList(namesOf(s, r.Pending))
 	}

@@ -51,7 +51,12 @@ var holderKinds = [wire.HoldKinds + 1]struct{ kind, noun, command string }{
 	wire.HoldCloned:    {"cloned", "cloned snapshot", "clade snapshot list"},
 	wire.HoldExported:  {"exported", "exported snapshot", "clade snapshot list"},
 	wire.HoldManual:    {"manual", "snapshot", "clade snapshot list"},
+
+	wire.HoldKeptPoints: {"protected_points", "recovery point", "clade snapshot schedule --when-full delete"},
 }
+
+// deletable are the kinds whose snapshots nothing pins.
+var deletable = []wire.HoldKind{wire.HoldScheduled, wire.HoldNewest, wire.HoldProtected, wire.HoldManual}
 
 // holders lists what holds space in the whole cluster, in the order of release.
 func (w *View) holders(out *Status) []Holder {
@@ -94,7 +99,7 @@ func (w *View) holders(out *Status) []Holder {
 
 func holderOf(v *VolumeStatus, h wire.Holding) Holder {
 	text := holderKinds[h.Kind]
-	if h.Kind == wire.HoldPoints && len(v.Backups) > 0 {
+	if (h.Kind == wire.HoldPoints || h.Kind == wire.HoldKeptPoints) && len(v.Backups) > 0 {
 		text.noun = "backup snapshot"
 		if v.Replication != nil {
 			text.noun = "backup or replication snapshot"
@@ -117,7 +122,7 @@ func holderOf(v *VolumeStatus, h wire.Holding) Holder {
 	switch {
 	case h.Kind == wire.HoldCloned && len(v.Clones) > 0:
 		x.Do = "flatten (clade volume flatten) or delete " + membership.ShortList(v.Clones)
-	case h.Snapshots == 1 && (h.Kind == wire.HoldScheduled || h.Kind == wire.HoldNewest || h.Kind == wire.HoldManual):
+	case h.Snapshots == 1 && slices.Contains(deletable, h.Kind):
 		x.Do = refusal.Command("snapshot", "delete", v.Address+"@"+h.Oldest)
 	case text.command != "":
 		x.Do = text.command + " " + v.Address
@@ -134,6 +139,8 @@ func groupAdvice(groups *membership.Groups, vol raid.VolumeID, pool *wire.PoolRe
 		return ""
 	case h.Kind == wire.HoldReceived && pool.Replication.KeepsSets():
 		return replication.FewerPointsLine("", g.Name)
+	case h.Kind == wire.HoldKeptPoints:
+		return refusal.Command("group", "schedule", g.Name, "--when-full", "delete")
 	case h.Kind == wire.HoldPoints || groups.SetNamed(g.ID, h.Oldest) == nil:
 		return ""
 	case h.Snapshots == 1:

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
@@ -21,16 +22,30 @@ const (
 // expiryWarnMs is how long before its expiry a credential is reported.
 const expiryWarnMs = 14 * 24 * hourNs / 1e6
 
+// scheduleError says why a volume takes no scheduled snapshots, or returns "".
+func (w *View) scheduleError(v *membership.Volume, r *wire.VolumeReport) string {
+	var none membership.SetSchedule
+	if r.Pool != nil {
+		return r.Pool.ScheduleError
+	}
+	if s := w.State; v.Pool == nil && v.Growth == nil && s.VolumeSchedule(v, none) != none {
+		if _, err := v.NextPoolPart(s, s.Working(), membership.UnboundedMiB); err != nil {
+			return err.Error()
+		}
+	}
+	return ""
+}
+
 func (w *View) overdueNotices(out *Status) {
 	for i := range out.Volumes {
 		v, r := &out.Volumes[i], w.ownerReport(i)
 		if r == nil {
 			continue
 		}
-		if r.Pool != nil && r.Pool.ScheduleError != "" {
+		if why := w.scheduleError(w.State.Volumes[i], r); why != "" {
 			out.notice(volumeKey(v.ID)+"-schedule", "it is retried. If there are too many snapshots or too little "+
 				"space, delete some: "+refusal.Command("snapshot", "list", v.Address),
-				"volume %s (%s) takes no scheduled snapshots: %s", v.Address, v.Name, r.Pool.ScheduleError).
+				"volume %s (%s) takes no scheduled snapshots: %s", v.Address, v.Name, why).
 				among("volumes take no scheduled snapshots", v.Address)
 		}
 		if hours := r.Scrub.LateHours; hours >= scrubLateHours && v.Health == "healthy" {

@@ -3,6 +3,7 @@ package report
 import (
 	"fmt"
 	"math"
+	"slices"
 
 	"github.com/dustin/go-humanize"
 
@@ -36,7 +37,9 @@ type VolumeSpace struct {
 	Snapshots int           `json:"snapshots"`
 	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
 	Schedule  wire.Schedule `json:"schedule"`
-	Deleting  bool          `json:"deleting"` // deleted snapshots still take space
+	// Ruled is what the schedules for labels and for all volumes add; nil: none selects the volume.
+	Ruled    *wire.Schedule `json:"schedule_by_rules,omitempty"`
+	Deleting bool           `json:"deleting"` // deleted snapshots still take space
 	// It has a part of a snapshot that is being received or copied, and takes no writes of hosts.
 	Receiving bool `json:"receiving"`
 	// It was created as a replica, and has been promoted. This outlasts its replication.
@@ -45,11 +48,11 @@ type VolumeSpace struct {
 	Shrinking     *Shrinking     `json:"shrinking,omitempty"`
 	Fragmentation *Fragmentation `json:"fragmentation,omitempty"`
 
-	stuckMove         string // as in wire.SweepReport
-	scheduled, dayOld int    // as in wire.PoolReport
-	copyFrom          string // name of the volume from which the cluster copies a snapshot into this one
-	replicaGroup      string // name of its group, if only the retention can delete its recovery points
-	racks             rackLimits
+	stuckMove    string // as in wire.SweepReport
+	expendable   bool   // it has snapshots that are deleted when the disks are full
+	copyFrom     string // name of the volume from which the cluster copies a snapshot into this one
+	replicaGroup string // name of its group, if only the retention can delete its recovery points
+	racks        rackLimits
 }
 
 // rackLimits says how racks limit a volume's space.
@@ -96,6 +99,9 @@ func (s *Status) addSpace(w *View) {
 		if source := w.State.Volume(v.Pool.CopyFrom); source != nil {
 			x.copyFrom = source.Name
 		}
+		if ruled := wire.Schedule(w.State.RuledSchedule(v)); !ruled.Off() {
+			x.Ruled = new(ruled.WithWait())
+		}
 		r := w.ownerReport(i)
 		if r == nil || r.Pool == nil {
 			continue
@@ -119,7 +125,8 @@ func (s *Status) addSpace(w *View) {
 		}
 		x.Shrinking, x.stuckMove = shrinkingOf(v, p.Sweep.Shrink), p.Sweep.Stuck
 		x.Fragmentation = fragmentationOf(w.State, v, p.Sweep.Defragment)
-		x.scheduled, x.dayOld, x.Receiving = p.Scheduled, p.DayOld, p.Receiving
+		x.Receiving = p.Receiving
+		x.expendable = slices.ContainsFunc(p.Holds, func(h wire.Holding) bool { return h.Kind == wire.HoldNewest })
 		if !w.Partial() && p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			rate := rates
 			if v.Choice.Class.Binds() {
@@ -224,11 +231,8 @@ func (s *Status) alertOnce(all []Problem) {
 
 // relief says what becomes of scheduled snapshots when the space is used up.
 func (r *VolumeSpace) relief() string {
-	switch {
-	case r.scheduled == 0:
+	if !r.expendable {
 		return ""
-	case r.dayOld > 0 && !r.Schedule.Wait:
-		return "; then its scheduled snapshots are deleted, also the last one that is older than a day"
 	}
-	return "; then scheduled snapshots are deleted, the oldest first"
+	return "; then its scheduled snapshots are deleted, the oldest first"
 }

@@ -66,13 +66,10 @@ func TestVolumesThatRunOutOfSpace(t *testing.T) {
 			w.use(2, 80)
 		}, "[volume-1-room-75 notice]|likewise e7.2"},
 		{"nine tenths", func(w *scene) { w.use(1, 90) }, "[volume-1-room-90 urgent]|!scheduled"},
-		{"the schedule will give way", func(w *scene) { w.use(1, 90).Scheduled = 3 }, "the oldest first"},
-		{"even with yesterday's snapshot", func(w *scene) { w.use(1, 90).Scheduled, w.thin(1).DayOld = 3, 1 },
-			"also the last one that is older than a day"},
-		{"unless writes are to wait", func(w *scene) {
-			p := w.use(1, 90)
-			p.Scheduled, p.DayOld, p.Schedule.Wait = 3, 1, true
-		}, "the oldest first"},
+		{"the schedule will give way", func(w *scene) { w.use(1, 90).Holds = []wire.Holding{{Kind: wire.HoldNewest}} },
+			"the oldest first"},
+		{"writes will wait", func(w *scene) { w.use(1, 90).Holds = []wire.Holding{{Kind: wire.HoldProtected}} },
+			"[volume-1-room-90 urgent]|!deleted"},
 		{"in the trash", func(w *scene) {
 			w.use(1, 95)
 			w.vol(1).Trash = &membership.Trash{}

@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -39,7 +40,7 @@ func (s *Status) replicationProblems() {
 func (s *Status) unscheduledNotice() {
 	scheduled := map[string]bool{}
 	for i := range s.Groups {
-		scheduled[s.Groups[i].Name] = s.Groups[i].Schedule != api.Schedule{}
+		scheduled[s.Groups[i].Name] = !wire.Schedule(s.Groups[i].Schedule).Off()
 	}
 	var addresses []string
 	next := ""
@@ -50,7 +51,7 @@ func (s *Status) unscheduledNotice() {
 			continue
 		}
 		alone := r.State == api.ReplicationUnreachable || r.State == api.ReplicationSplitBrain
-		if alone && v.Space.Schedule.Off() && !scheduled[v.Group] {
+		if alone && v.Space.Schedule.Off() && v.Space.Ruled == nil && !scheduled[v.Group] {
 			addresses = append(addresses, v.Address)
 			next = cmp.Or(next, "schedule snapshots, as in: "+LinkCommand(r, "promote", "--schedule"))
 		}

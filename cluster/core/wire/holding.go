@@ -6,19 +6,20 @@ type HoldKind uint8
 
 // The kinds. Those after HoldPoints are never released automatically.
 const (
-	HoldUnused    HoldKind = iota + 1 // parts of the pool that the volume can do without
-	HoldCopy                          // an unfinished receive or copy
-	HoldFlatten                       // the blocks that an unfinished flatten has copied
-	HoldScheduled                     // scheduled snapshots other than the newest
-	HoldNewest                        // the newest scheduled snapshot, released only for its own volume
-	HoldPoints                        // a primary's recovery points, and the snapshots of backups
-	HoldProtected                     // scheduled snapshots kept by --when-full wait, or by a receive
-	HoldReceived                      // recovery points that were received as a replica
-	HoldCloned                        // snapshots that clones depend on
-	HoldExported                      // exported snapshots
-	HoldManual                        // all other snapshots
+	HoldUnused     HoldKind = iota + 1 // parts of the pool that the volume can do without
+	HoldCopy                           // an unfinished receive or copy
+	HoldFlatten                        // the blocks that an unfinished flatten has copied
+	HoldScheduled                      // scheduled snapshots other than the newest
+	HoldNewest                         // the newest scheduled snapshot, released only for its own volume
+	HoldPoints                         // a primary's recovery points, and the snapshots of backups
+	HoldProtected                      // scheduled snapshots without --when-full delete, or of a receive
+	HoldReceived                       // recovery points that were received as a replica
+	HoldCloned                         // snapshots that clones depend on
+	HoldExported                       // exported snapshots
+	HoldManual                         // all other snapshots
+	HoldKeptPoints                     // HoldPoints without --when-full delete
 
-	HoldKinds = HoldManual // the last kind
+	HoldKinds = HoldKeptPoints // the last kind
 )
 
 // Step returns how space of this kind is released for another volume, or 0 if it is not.

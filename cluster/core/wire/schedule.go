@@ -11,10 +11,16 @@ import (
 // some that operators take.
 const scheduledMax = blockmap.SnapshotsMax - 16
 
+// WithWait is blockmap.Schedule.WithWait.
+func (s Schedule) WithWait() Schedule { return Schedule(blockmap.Schedule(s).WithWait()) }
+
 // CheckSchedule returns what is wrong with a snapshot schedule.
 func CheckSchedule(s Schedule) error {
-	if n := int(s.Hourly) + int(s.Daily) + int(s.Weekly); n > scheduledMax {
+	if n := int(s.Hourly) + int(s.Daily) + int(s.Weekly) + int(s.Monthly); n > scheduledMax {
 		return fmt.Errorf("a schedule keeps %d snapshots at most, not %d", scheduledMax, n)
+	}
+	if s.Monthly > membership.MaxMonthly {
+		return fmt.Errorf("a schedule keeps %d monthly snapshots at most, not %d", membership.MaxMonthly, s.Monthly)
 	}
 	return membership.CheckTimezone(s.Timezone)
 }

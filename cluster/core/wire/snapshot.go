@@ -130,14 +130,16 @@ type Schedule struct {
 	Hourly uint16 `json:"hourly"`
 	Daily  uint16 `json:"daily"`
 	Weekly uint16 `json:"weekly"`
-	// When the disks are full, the newest one that is older than a day stays, and writes wait.
-	Wait bool `json:"wait"`
+
+	Monthly uint16 `json:"monthly,omitempty"`
+	Wait    bool   `json:"wait"` // this and Delete: see blockmap.Schedule
+	Delete  bool   `json:"delete_when_full,omitempty"`
 
 	Timezone string `json:"timezone,omitempty"` // empty: UTC
 }
 
 // Off reports whether the schedule takes no snapshots.
-func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 }
+func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 && s.Monthly == 0 }
 
 // SetEvictions is the part of a PoolReport about group snapshots that give way to hosts' writes.
 type SetEvictions struct {
@@ -153,7 +155,6 @@ type PoolReport struct {
 	LostBytes uint64   `json:",omitempty"` // unreadable, because a salvage has lost a part of the map
 	Snapshots int      `json:",omitempty"`
 	Scheduled int      `json:",omitempty"` // of these
-	DayOld    int      `json:",omitempty"` // of these, older than a day
 	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken that is not temporary
 	Schedule  Schedule `json:",omitzero"`
 	Deleting  bool     `json:",omitempty"` // deleted snapshots still take space

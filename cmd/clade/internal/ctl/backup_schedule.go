@@ -112,12 +112,18 @@ func keepOmittedCounts(cmd *cobra.Command, t *Target, x *api.BackupSchedule) err
 }
 
 func setBackupSchedule(cmd *cobra.Command, env *commandEnv, x api.BackupSchedule, confirm *confirmation) error {
+	return confirm.guardedResult(cmd, env, func(c *client.Client, opt api.ActionOptions) (*api.Result, error) {
+		return c.Backups().SetSchedule(cmd.Context(), x, opt)
+	})
+}
+
+// guardedResult is guarded for a request that is its own dry run, and prints its effects.
+func (f *confirmation) guardedResult(cmd *cobra.Command, env *commandEnv,
+	request func(*client.Client, api.ActionOptions) (*api.Result, error)) error {
 	set := func(dryRun bool) func(*client.Client) (*api.Result, error) {
-		return func(c *client.Client) (*api.Result, error) {
-			return c.Backups().SetSchedule(cmd.Context(), x, api.ActionOptions{DryRun: dryRun})
-		}
+		return func(c *client.Client) (*api.Result, error) { return request(c, api.ActionOptions{DryRun: dryRun}) }
 	}
-	return confirm.guarded(cmd, env, func() (*api.Result, error) { return ask(env.node, set(true)) }, func() error {
+	return f.guarded(cmd, env, func() (*api.Result, error) { return ask(env.node, set(true)) }, func() error {
 		return show(cmd, env, func(w io.Writer, result *api.Result) {
 			for _, text := range result.Effects {
 				fmt.Fprintln(w, cli.Wrap(text, "  ", cli.Columns))

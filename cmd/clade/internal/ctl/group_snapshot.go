@@ -163,16 +163,14 @@ func groupScheduleCommand(env *commandEnv) *cobra.Command {
 		Use: "schedule GROUP", Short: "Set or show the schedule of automatic group snapshots", Args: cli.ExactArgs(1),
 		Long: `Set or show the schedule of automatic group snapshots.
 
-The group retains the first snapshot of each of the given number of hours, days and weeks,
-in UTC or --timezone. The first one is taken immediately. Omitted settings are unchanged.
-If a change would delete snapshots, the command asks at a terminal, and otherwise warns.
-A scheduled group snapshot expires, or is deleted when the disks are full, only as a whole.`,
+The flags work as in clade snapshot schedule, whose --label and --all also cover groups.
+A scheduled group snapshot expires, or is deleted by --when-full delete, only as a whole.`,
 		Example: "  clade group schedule vm1 --hourly 24 --daily 7\n  clade group schedule vm1 --off",
 		RunE: aboutGroup(env.node, func(cmd *cobra.Command, _ []string, g *api.Group) error {
 			want := api.Schedule(f.over(cmd, wire.Schedule(g.Schedule)))
-			if wire.Schedule(want).Off() && f.keep.Timezone != "" {
-				return cli.WrongUsage(cmd, "group %s has no schedule: give --hourly, --daily or --weekly as well",
-					g.Name)
+			if f.needsCounts(wire.Schedule(want), want != g.Schedule) {
+				const format = "group %s needs a schedule for that: give --hourly, --daily or --weekly as well"
+				return &api.Error{Code: api.CodeInvalid, Message: fmt.Sprintf(format, g.Name)}
 			}
 			show := func(have *api.Schedule) error {
 				return env.out.print(cmd, have, func(w io.Writer) {
