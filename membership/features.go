@@ -139,6 +139,7 @@ const (
 	CapKeepsSnapshots Capability = 17 // the API deletes manual snapshots with their volume only on request
 
 	CapShared     Capability = 17 // Access.Shared; an upgrade closes new volumes to all hosts
+	CapFilled     Capability = 17 // raid.Member.Filled
 	CapAutoStrict Capability = 17 // volumes are strict unless all nodes are physical machines
 
 	CapSnapshotRules Capability = 17 // SnapshotRule; SetSchedule.Monthly and Delete
