@@ -142,9 +142,9 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	case n.ready.outdated() && r.Kind != "propose" && r.Kind != wire.KindLagCheck:
 		err = n.ready.check(&membership.Takeover{}) // the other requests need a served volume
 	case r.Kind == wire.KindGroup:
-		err = mayAskGroup(n.group.State().FeatureLevel, &r)
+		err = r.Group.Check(r.DryRun)
 	case r.DryRun:
-		err = mayDryRun(n.group.State(), &r)
+		err = mayDryRun(&r)
 	case r.Kind == "propose":
 		err = a.req.Parse()
 		if c, ok := a.req.Command.(*membership.Create); ok && err == nil {
@@ -162,7 +162,7 @@ func (n *Node) adminFrom(r wire.AdminRequest) {
 	case r.Kind == "control" && r.Control == nil:
 		err = errors.New("the request contains no change")
 	case r.Kind == "snapshot":
-		if err = mayAskSnapshot(n.group.State().FeatureLevel, r.Snapshot); err != nil {
+		if err = mapped.CheckSnapshot(r.Snapshot); err != nil {
 			break
 		}
 		switch q := *r.Snapshot; q.Op {
@@ -198,17 +198,14 @@ func (n *Node) onlyStarting(err error) bool {
 }
 
 // mayDryRun refuses a dry run that an owner might take for the real request.
-func mayDryRun(s *membership.State, r *wire.AdminRequest) error {
+func mayDryRun(r *wire.AdminRequest) error {
 	switch {
 	case r.Kind != "delete" && (r.Kind != "snapshot" || !mapped.HasDryRun(r.Snapshot)):
 		return fmt.Errorf("this request has no dry run: %w", membership.ErrInvalid)
-	case !s.Has(membership.CapDryRun):
-		return fmt.Errorf("this dry run needs %w %d; when all nodes run the new release: clade upgrade finish",
-			membership.ErrFeature, membership.CapDryRun)
 	case r.Kind == "delete":
 		return nil
 	}
-	return mayAskSnapshot(s.FeatureLevel, r.Snapshot)
+	return mapped.CheckSnapshot(r.Snapshot)
 }
 
 // Removed returns an error if this node was removed from the cluster, or has halted. The error

@@ -21,14 +21,13 @@ func TestANodeWithoutStateDoesNotAskForAnUpgrade(t *testing.T) {
 // Node 2 has the end of the upgrade in its log, but restarts before it learns of the commit.
 func TestANodeWithAnUnappliedLogDoesNotAskForAnUpgrade(t *testing.T) {
 	l := newLab(t, 3)
-	l.level = int(membership.CapClones) - 1
+	l.level = int(membership.CapTrash) - 1
 	l.found()
 	l.pass(second)
 	b := l.box(2)
 	expect := func(want refusal.Code) {
 		t.Helper()
-		reply := l.operate(2, wire.AdminRequest{Kind: "snapshot", Vol: 1,
-			Snapshot: &wire.SnapshotRequest{Op: wire.SnapshotClone, Clone: &wire.CloneRequest{}}})
+		reply := l.operate(2, wire.AdminRequest{Kind: "propose", Command: &membership.SetTrashPeriod{}})
 		if reply.Code != want {
 			t.Fatalf("%s, want %s: %s", reply.Code, want, reply.Err)
 		}

@@ -1,13 +1,11 @@
 package core
 
 import (
-	"errors"
 	"slices"
 	"strings"
 	"testing"
 
 	"clade/aoe"
-	"clade/cluster/core/replication"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/membership/statetest"
@@ -19,55 +17,29 @@ func TestInvalidRequestsAreRefusedImmediately(t *testing.T) {
 		return wire.AdminRequest{Kind: kind, Vol: 1, DryRun: true, Snapshot: &wire.SnapshotRequest{Op: op, Name: "s"}}
 	}
 	huge := &membership.Note{Text: strings.Repeat("x", membership.MaxCommandBytes)}
-	const newest = membership.MaxFeatureLevel
 	for name, c := range map[string]struct {
-		level   int
 		request wire.AdminRequest
 		want    string
 	}{
-		"a control request without a change": {newest, wire.AdminRequest{Kind: "control", Vol: 1}, "no change"},
-		"an operator's fence":                {newest, wire.AdminRequest{Kind: kindFence, Index: 1}, "unknown request"},
-		"a command that is too long": {newest, wire.AdminRequest{Kind: "propose", Command: huge},
+		"a control request without a change": {wire.AdminRequest{Kind: "control", Vol: 1}, "no change"},
+		"an operator's fence":                {wire.AdminRequest{Kind: kindFence, Index: 1}, "unknown request"},
+		"a command that is too long": {wire.AdminRequest{Kind: "propose", Command: huge},
 			"longer than"},
-		"a dry run of a scrub":                    {newest, dry("scrub", wire.SnapshotDelete), "has no dry run"},
-		"a dry run of a new snapshot":             {newest, dry("snapshot", wire.SnapshotCreate), "has no dry run"},
-		"a dry run of a snapshot's deletion":      {newest, dry("snapshot", wire.SnapshotDelete), "does not exist"},
-		"a dry run that old owners would execute": {10, dry("snapshot", wire.SnapshotDelete), "clade upgrade finish"},
-		"a group before the upgrade": {10, wire.AdminRequest{Kind: wire.KindGroup},
-			"clade upgrade finish"},
-		"no operation on snapshots": {9, wire.AdminRequest{Kind: "snapshot"}, `needs an "op"`},
-		"a clone of a missing volume": {newest, wire.AdminRequest{Kind: "snapshot", Snapshot: new(cloning("s", 5))},
+		"a dry run of a scrub":               {dry("scrub", wire.SnapshotDelete), "has no dry run"},
+		"a dry run of a new snapshot":        {dry("snapshot", wire.SnapshotCreate), "has no dry run"},
+		"a dry run of a snapshot's deletion": {dry("snapshot", wire.SnapshotDelete), "does not exist"},
+		"no operation on snapshots":          {wire.AdminRequest{Kind: "snapshot"}, `needs an "op"`},
+		"a clone of a missing volume": {wire.AdminRequest{Kind: "snapshot", Snapshot: new(cloning("s", 5))},
 			"does not exist"},
-		"a rewind of a missing volume": {newest, wire.AdminRequest{Kind: wire.KindPlanRewind},
+		"a rewind of a missing volume": {wire.AdminRequest{Kind: wire.KindPlanRewind},
 			"does not exist"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, statetest.New(t, c.level, 3, 1))
+			r := newRig(t, statetest.New(t, membership.MaxFeatureLevel, 3, 1))
 			call := r.ask(c.request)
 			r.pass(ms)
 			r.expectReply(call, c.want)
 		})
-	}
-}
-
-func TestOperationsOnSnapshotsBeginWithTheirFeatureLevel(t *testing.T) {
-	for op, level := range map[string]membership.Capability{
-		wire.SnapshotList:       membership.CapSnapshots,
-		wire.SnapshotKeep:       membership.CapDiscardCopy,
-		wire.SnapshotAbort:      membership.CapDiscardCopy,
-		wire.SnapshotReplicate:  membership.CapReplication,
-		wire.SnapshotClone:      membership.CapClones,
-		wire.SnapshotFlatten:    membership.CapClones,
-		wire.SnapshotDefragment: membership.CapDefragment,
-	} {
-		q := &wire.SnapshotRequest{Op: op, Name: "s", Clone: &wire.CloneRequest{},
-			Replication: &replication.Request{Op: replication.OpView}}
-		if err := mayAskSnapshot(int(level)-1, q); !errors.Is(err, membership.ErrFeature) {
-			t.Errorf("%s before level %d: %v", op, level, err)
-		}
-		if err := mayAskSnapshot(int(level), q); err != nil {
-			t.Errorf("%s at level %d: %v", op, level, err)
-		}
 	}
 }
 

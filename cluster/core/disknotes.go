@@ -20,7 +20,7 @@ func (n *Node) DiskNotes(notes []wire.DiskNote) {
 		}
 		s := n.group.State()
 		hardware := notes[i].Hardware
-		if d := s.Disk(notes[i].Disk); hardware != nil && d != nil && s.Has(membership.CapDiskHardware) {
+		if d := s.Disk(notes[i].Disk); hardware != nil && d != nil {
 			c := &membership.DiskIdentify{Disk: d.ID, Gen: d.AttachGen, Hardware: *hardware}
 			_, _ = n.ready.propose(c) // if it is lost, the next notes name the hardware again
 		}

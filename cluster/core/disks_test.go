@@ -252,9 +252,7 @@ func TestRepairsAreProposedRarelyAndOnlyIfTheyCanApply(t *testing.T) {
 	expectSame(t, "the first proposal", len(found.due(s, second)), 1)
 	expectSame(t, "a second later", len(found.due(s, 2*second)), 0)
 	expectSame(t, "after the interval", len(found.due(s, second+repairsEveryNs)), 1)
-	s.FeatureLevel = int(membership.CapRepairCounts) - 1
-	expectSame(t, "before the upgrade", len(found.due(s, 20*second)), 0)
-	s.FeatureLevel, s.Disks = membership.MaxFeatureLevel, s.Disks[:2]
+	s.Disks = s.Disks[:2]
 	expectSame(t, "for a removed disk", len(found.due(s, 20*second)), 0)
 }
 

@@ -33,15 +33,6 @@ func groupsNow(nowNs int64, book *peerBook, s *membership.State) groups.Now {
 	return groups.Now{Ns: nowNs, Clock: book.readClock(nowNs), State: s}
 }
 
-// mayAskGroup returns why a request cannot be passed to the coordinator.
-func mayAskGroup(level int, r *wire.AdminRequest) error {
-	if !membership.CapGroups.At(level) {
-		return fmt.Errorf("groups need %w %d, the cluster is at %d; when all nodes run the new release: "+
-			"clade upgrade finish", membership.ErrFeature, membership.CapGroups, level)
-	}
-	return r.Group.Check(r.DryRun)
-}
-
 // ask passes an operator's request to the leader.
 func (d *groupDuty) ask(n *Node, r wire.AdminRequest, lead raid.NodeID) {
 	switch {
@@ -68,7 +59,7 @@ func (t *adminTable) forgetForwardedGroupRequests(self raid.NodeID) {
 
 // step lets the coordinator follow the time and the applied state.
 func (d *groupDuty) step(n *Node) {
-	if d.coordinator != nil && n.State().Has(membership.CapGroups) {
+	if d.coordinator != nil {
 		if d.coordinator.IsReplica == nil {
 			d.coordinator.IsReplica = func(id raid.VolumeID) bool {
 				return n.vols.isReplica(n.now, &n.book, n.State().Volume(id))

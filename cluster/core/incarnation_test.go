@@ -259,9 +259,6 @@ func TestWhichMetadataBackupsCount(t *testing.T) {
 	r.leader = 3
 	r.pass(report.NodeDownNs)
 	r.expect("backups when node 2 is down", all.UpTo, "[5]")
-	r.n.State().FeatureLevel = int(membership.CapRecovery) - 1
-	r.n.Copied(r.now, []uint64{5})
-	r.expect("disks, if node 4 may run an old release", all.Disks, 1)
 }
 
 // Frames that are still queued could otherwise follow the effect of a fence.

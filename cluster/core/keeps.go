@@ -108,7 +108,7 @@ func (t *localDisks) dropStray(v *volume, d raid.DiskID) {
 // keepsStep tells the cluster how much space orphaned data takes on local disks, so that new shards
 // go where there is space.
 func (t *localDisks) keepsStep(nowNs int64, s *membership.State) {
-	if !s.Has(membership.CapRecovery) || nowNs-t.keepsNs < keepsAgainNs { // such a cluster was never recovered
+	if nowNs-t.keepsNs < keepsAgainNs {
 		return
 	}
 	for _, d := range t.open {

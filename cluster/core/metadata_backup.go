@@ -37,15 +37,14 @@ func (n *Node) Copied(nowNs int64, own []uint64) {
 	n.copiesStep()
 }
 
-// count records how far the backups on all disks reach. Nodes of earlier releases do not report
-// this.
-func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Heartbeat, keepsLists bool) {
+// count records how far the backups on all disks reach.
+func (c *copies) count(all *front.Copies, open raid.DiskSet, others []*wire.Heartbeat) {
 	all.Disks, all.UpTo = 0, all.UpTo[:0]
 	if c.own == nil {
 		return // this process writes no backups
 	}
 	count := func(list []uint64, disks raid.DiskSet) {
-		if len(list) == 0 && keepsLists { // it has just started: no node runs an earlier release any more
+		if len(list) == 0 { // it has just started
 			all.Disks += len(disks)
 		}
 		for _, i := range list {
@@ -84,7 +83,7 @@ func (c *copies) byRack(racks membership.Racks, self raid.NodeID, others []*wire
 func (n *Node) copiesStep() {
 	s := n.group.State()
 	others := n.book.present(n.now, n.opt.ID)
-	n.copies.count(&n.front.Copies, n.disks.open, others, s.Has(membership.CapRecovery))
+	n.copies.count(&n.front.Copies, n.disks.open, others)
 	n.front.Copies.Racks = n.copies.byRack(s.Nodes, n.opt.ID, others)
 	n.front.CopyStep()
 	n.takeFront()

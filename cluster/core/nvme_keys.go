@@ -35,7 +35,7 @@ func (x *nvmeFront) expireKeys(own *lease.Lease) {
 	x.keys.dueNs = x.out.now + keyCheckNs
 	s := x.out.group.State()
 	x.keys.follow(s.Hosts, x.target.TakeUsedKeys())
-	if len(x.keys.hosts) == 0 || !s.Has(membership.CapKeyExpiry) {
+	if len(x.keys.hosts) == 0 {
 		return
 	}
 	users, known := x.oldKeyUsers()

@@ -57,8 +57,6 @@ func TestWhenOldKeysExpire(t *testing.T) {
 		"the lease is not valid":     {(*rig).loseLease, false},
 		"the key was replaced again": {func(r *rig) { r.must(webLogin(nvme.NewKey([32]byte{3}))) }, false},
 		"the host was removed":       {func(r *rig) { r.n.State().Hosts = nil }, false},
-		"before the upgrade": {func(r *rig) { r.n.State().FeatureLevel = int(membership.CapKeyExpiry) - 1 },
-			false},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := newRig(t, threeNodes(t), listening).withWeb()

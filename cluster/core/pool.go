@@ -1,7 +1,6 @@
 package core
 
 import (
-	"fmt"
 	"slices"
 
 	"clade/cluster/core/mapped"
@@ -32,35 +31,6 @@ const (
 	partWaitNs  = 3 * second // see partHangs
 	askAgainNs  = 10 * ms    // between attempts of an owner to execute a request about snapshots
 )
-
-// mayAskSnapshot returns why a request about snapshots cannot be passed to an owner, at a feature
-// level.
-func mayAskSnapshot(level int, q *wire.SnapshotRequest) error {
-	if needs := membership.LevelOf(&membership.GrowPool{}); level < needs {
-		return fmt.Errorf("snapshots need %w %d, the cluster is at %d; "+
-			"when all nodes run the new release: clade upgrade finish",
-			membership.ErrFeature, needs, level)
-	}
-	if needs := membership.CapDiscardCopy; q != nil && !needs.At(level) &&
-		(q.Op == wire.SnapshotKeep || q.Op == wire.SnapshotAbort) {
-		return fmt.Errorf("this needs %w %d, the cluster is at %d; when all nodes run the new release: "+
-			"clade upgrade finish", membership.ErrFeature, needs, level)
-	}
-	if needs := membership.CapReplication; q != nil && !needs.At(level) && q.Op == wire.SnapshotReplicate {
-		return fmt.Errorf("replication needs %w %d, the cluster is at %d; when all nodes run the new release: "+
-			"clade upgrade finish", membership.ErrFeature, needs, level)
-	}
-	if needs := membership.CapClones; q != nil && !needs.At(level) &&
-		(q.Op == wire.SnapshotClone || q.Op == wire.SnapshotFlatten) {
-		return fmt.Errorf("clones need %w %d, the cluster is at %d; when all nodes run the new release: "+
-			"clade upgrade finish", membership.ErrFeature, needs, level)
-	}
-	if needs := membership.CapDefragment; q != nil && !needs.At(level) && q.Op == wire.SnapshotDefragment {
-		return fmt.Errorf("defragmenting needs %w %d, the cluster is at %d; when all nodes run the new release: "+
-			"clade upgrade finish", membership.ErrFeature, needs, level)
-	}
-	return mapped.CheckSnapshot(q)
-}
 
 // askSnapshot lets the owner here execute a request. A volume's first snapshot waits for its pool;
 // the error says why there will be none.

@@ -42,7 +42,7 @@ func (r *repairs) add(s *membership.State, d raid.DiskID, blocks int) {
 
 // due returns what to propose now.
 func (r *repairs) due(s *membership.State, nowNs int64) (out []*membership.DiskRepaired) {
-	if len(*r) == 0 || !s.Has(membership.CapRepairCounts) {
+	if len(*r) == 0 {
 		return nil
 	}
 	*r = slices.DeleteFunc(*r, func(x repaired) bool {

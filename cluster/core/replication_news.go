@@ -13,7 +13,7 @@ type replicationNews report.News
 
 // take keeps news that comes from the leader. The leader itself also forwards it.
 func (t *replicationNews) take(nowNs int64, r wire.AdminRequest, lead raid.NodeID, p *peerTable, s *membership.State) {
-	if r.From != lead || !s.Has(membership.CapReplication) {
+	if r.From != lead {
 		return
 	}
 	t.JSON, t.AtNs = r.Body, nowNs

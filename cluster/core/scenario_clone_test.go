@@ -222,15 +222,6 @@ func TestAChainOfClonesEndsAtItsLimit(t *testing.T) {
 	}
 }
 
-func TestClonesWaitForTheUpgrade(t *testing.T) {
-	l := newLab(t, 3)
-	l.level = int(membership.CapClones) - 1
-	l.found()
-	if r := l.snap(1, l.createThin(1, 8<<20), cloning("", 2)); !strings.Contains(r.Err, "clade upgrade finish") {
-		t.Errorf("%+v", r)
-	}
-}
-
 // TestACloneIsMadeOnceThroughAFailover: the parent's owner dies between the commit and its answer.
 func TestACloneIsMadeOnceThroughAFailover(t *testing.T) {
 	l := runningLab(t, 3)
@@ -280,29 +271,26 @@ func TestAParentAndItsSnapshotAreNotDeleted(t *testing.T) {
 
 // TestAHoldLastsWhileItsCommandCanApply: the owner's proposals do not reach the leader for 40 s.
 func TestAHoldLastsWhileItsCommandCanApply(t *testing.T) {
-	for _, level := range []int{int(membership.CapSnapshots), membership.MaxFeatureLevel} {
-		l := newLab(t, 3)
-		l.level = level
-		l.found()
-		vol := l.createThin(1, 8<<20)
-		lead, _ := l.box(1).node.group.Leader()
-		owner := l.box(lead%3 + 1)
-		l.moveTo(vol, 1, owner.id)
-		l.mustSnap(vol, wire.SnapshotCreate, "base")
-		state := owner.node.State()
-		id := state.NextVolume
-		owner.loses = func(m *wire.PeerMessage) bool { return len(m.Raft.GetEntries()) > 0 }
-		l.beginSnap(owner, vol, showing("base", 9))
-		l.pass(32 * second)
-		remove := wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: "base"}
-		if r := l.snap(owner.id, vol, remove); r.Code != refusal.InUse || state.NextVolume != id {
-			t.Fatalf("level %d: while the export can still apply, a deletion gets %+v", level, r)
-		}
-		owner.loses = nil
-		l.until("the id is used up", func() bool { return state.NextVolume > id })
-		if l.mustSnap(vol, wire.SnapshotHide, "base"); len(l.mustSnap(vol, wire.SnapshotDelete, "base")) != 0 {
-			t.Errorf("level %d: the snapshot stays", level)
-		}
+	l := newLab(t, 3)
+	l.found()
+	vol := l.createThin(1, 8<<20)
+	lead, _ := l.box(1).node.group.Leader()
+	owner := l.box(lead%3 + 1)
+	l.moveTo(vol, 1, owner.id)
+	l.mustSnap(vol, wire.SnapshotCreate, "base")
+	state := owner.node.State()
+	id := state.NextVolume
+	owner.loses = func(m *wire.PeerMessage) bool { return len(m.Raft.GetEntries()) > 0 }
+	l.beginSnap(owner, vol, showing("base", 9))
+	l.pass(32 * second)
+	remove := wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: "base"}
+	if r := l.snap(owner.id, vol, remove); r.Code != refusal.InUse || state.NextVolume != id {
+		t.Fatalf("while the export can still apply, a deletion gets %+v", r)
+	}
+	owner.loses = nil
+	l.until("the id is used up", func() bool { return state.NextVolume > id })
+	if l.mustSnap(vol, wire.SnapshotHide, "base"); len(l.mustSnap(vol, wire.SnapshotDelete, "base")) != 0 {
+		t.Error("the snapshot stays")
 	}
 }
 

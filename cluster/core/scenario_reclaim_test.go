@@ -281,17 +281,6 @@ func TestRetentionWaitsForATransfer(t *testing.T) {
 	}
 }
 
-// TestDiscardingWaitsForTheUpgrade: an owner of the previous release would open a discarded copy.
-func TestDiscardingWaitsForTheUpgrade(t *testing.T) {
-	l := newLab(t, 3)
-	l.level = 9
-	l.found()
-	r := l.snap(2, l.createThin(1, 4<<20), wire.SnapshotRequest{Op: wire.SnapshotAbort})
-	if !strings.Contains(r.Err, "clade upgrade finish") {
-		t.Errorf("at level 9: %+v", r)
-	}
-}
-
 // TestAVolumeForACopyStartsClosed: hosts would take its zeros for the snapshot, and a write would
 // make the copy fail.
 func TestAVolumeForACopyStartsClosed(t *testing.T) {

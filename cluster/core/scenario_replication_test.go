@@ -288,14 +288,3 @@ func TestReceivedPointsEndAfterAFailback(t *testing.T) {
 		}
 	}
 }
-
-func TestReplicationWaitsForTheUpgrade(t *testing.T) {
-	l := newLab(t, 3)
-	l.level = 9
-	l.found()
-	k := &linked{lab: l, vols: [2]raid.VolumeID{l.createThin(1, 4<<20)}}
-	_, err := k.owner(0)(replication.Request{Op: replication.OpStart, Link: testLink, Role: replication.Primary})
-	if err == nil || !strings.Contains(err.Error(), "clade upgrade finish") {
-		t.Errorf("at level 9: %v", err)
-	}
-}

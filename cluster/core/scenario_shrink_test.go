@@ -3,11 +3,8 @@ package core
 import (
 	"bytes"
 	"fmt"
-	"slices"
-	"strings"
 	"testing"
 
-	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
@@ -78,32 +75,6 @@ func TestWritesWaitAMinuteForAShrinkingVolume(t *testing.T) {
 		if got := nextToGive(pools, &pools[0]).conf.ID(); got != c.giver {
 			t.Errorf("after %d s, volume %d gives way, want %d", c.atS, got, c.giver)
 		}
-	}
-}
-
-func TestStatusSaysThatShrinkingNeedsTheUpgrade(t *testing.T) {
-	l := newLab(t, 3)
-	l.level = int(membership.CapMoveRecords) - 1
-	l.found()
-	l.sharedSpareParts(l.station(1))
-	before := l.space()
-	if before.Shrinking == nil || before.Shrinking.State != "pending" {
-		t.Fatalf("before the first attempt: %+v", before.Shrinking)
-	}
-	l.setWall(1e12 + 120_000)
-	l.pass(2 * second)
-	notices := l.server(1).status().Notices
-	if !slices.ContainsFunc(notices, func(p report.Problem) bool {
-		return strings.Contains(p.What, "too many snapshots") && strings.Contains(p.Do, "clade upgrade finish")
-	}) {
-		t.Fatalf("the notices are %+v, and the space is %+v", notices, l.space().Shrinking)
-	}
-	l.must(1, &membership.SetFeatureLevel{Level: int(membership.CapMoveRecords)})
-	l.pass(second)
-	l.setWall(1e12 + 240_000)
-	l.pass(2 * second)
-	if after := l.space(); after.PoolBytes != before.PoolBytes-before.Shrinking.Bytes || after.Shrinking != nil {
-		t.Errorf("the pool had %d bytes, and has %+v after the upgrade", before.PoolBytes, after)
 	}
 }
 

@@ -330,11 +330,4 @@ func TestAPartThatADiskRefusesGoesElsewhere(t *testing.T) {
 	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "a"}); r.Code != refusal.NoRoom {
 		t.Errorf("without space: %+v", r)
 	}
-
-	l = newLab(t, 3)
-	l.level = 8
-	l.found()
-	if r := l.snap(2, l.create(1, 2, 1), wire.SnapshotRequest{Op: wire.SnapshotCreate, Name: "a"}); !strings.Contains(r.Err, "clade upgrade finish") {
-		t.Errorf("at level 8: %+v", r)
-	}
 }

@@ -74,10 +74,6 @@ func (a *api) label(ctx context.Context, o *order, v *report.VolumeStatus, made 
 	if len(labels) == 0 {
 		return nil
 	}
-	s, err := a.status(ctx, v.Serial)
-	if err != nil || !membership.CapLabels.At(s.FeatureLevel) {
-		return err
-	}
 	return a.update(ctx, v, resources.VolumeUpdate{Labels: labels})
 }
 
@@ -100,7 +96,7 @@ func (a *api) noteAccessMode(ctx context.Context, s *report.LocalStatus, v *repo
 		return status.Errorf(codes.FailedPrecondition, "%s is published to %s with an access mode for one node",
 			v.Address, strings.Join(v.Attached, ", "))
 	}
-	if wasAlone != shared || others || !membership.CapLabels.At(s.FeatureLevel) {
+	if wasAlone != shared || others {
 		return nil
 	}
 	value := "true"

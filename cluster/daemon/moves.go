@@ -32,9 +32,6 @@ func (x Moves) rememberChoice(ctx context.Context, q *wire.AdminRequest, vol rai
 	if json.Unmarshal(q.Body, &typed) != nil || len(typed.Disks) == 0 || len(typed.Chosen) > 0 {
 		return
 	}
-	if s, err := r.State(ctx); err != nil || !s.Has(membership.CapMigration) {
-		return
-	}
 	if _, err := r.proposeCommand(ctx, &membership.VolumeMove{Vol: vol, Disks: typed.Disks, Add: true}); err != nil {
 		r.log.Warn("the disks chosen for a volume were not recorded, so rebalancing may use others: "+
 			"clade volume migrate VOLUME --disks",

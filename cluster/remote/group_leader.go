@@ -126,7 +126,7 @@ func groupOfferOf(st *membership.State, row *membership.Link) *groupOffer {
 // name here. A peer can fill only groups that were created for it, and only to their size (R1).
 func planMember(st *membership.State, peer *membership.Peer, row *membership.Link, far *groupOffer) (string, error) {
 	row.Group = membership.LinkGroup{ID: membership.UUID(far.ID), Members: far.Members, PeerName: far.Name}
-	if !st.Has(membership.CapGroups) || far.ID == (replication.ID{}) || far.Members == 0 ||
+	if far.ID == (replication.ID{}) || far.Members == 0 ||
 		far.Members > membership.MaxGroupVolumes {
 		return "", refusal.New("", "cluster %s cannot replicate this group", st.Name)
 	}

@@ -60,10 +60,10 @@ func (p *session) followPrimary(ctx context.Context, st *membership.State, row *
 		return p.planIdentity(st, row.ID, far), nil
 	}
 	// Looking first saves a write to the Raft log in the usual case that nothing has changed.
-	if st.Has(membership.CapFollowPrimary) && p.planIdentity(st, row.ID, far) != nil {
+	if p.planIdentity(st, row.ID, far) != nil {
 		_ = p.s.local.edit(ctx, plan)
 	}
-	if far.Strict && st.Has(membership.CapStrict) && p.running(st, row) && !st.Volume(row.Vol).Strict {
+	if far.Strict && p.running(st, row) && !st.Volume(row.Vol).Strict {
 		_ = p.s.local.propose(ctx, &membership.SetStrict{Vol: row.Vol, On: true})
 	}
 }
@@ -106,7 +106,7 @@ func (p *session) followRename(ctx context.Context, st *membership.State, row *m
 	promoted := far.View.Role == replication.Primary
 	mine := replicationOf(p.s.status.Load(), row.Vol)
 	switch {
-	case !st.Has(membership.CapFollowPrimary) || !p.running(st, row),
+	case !p.running(st, row),
 		far.OwnName != "" && (&membership.VolumeRename{Name: far.OwnName}).Valid() != nil,
 		promoted && (mine == nil || mine.Role != api.RoleReplica): // a peer never renames a primary
 		return

@@ -305,7 +305,7 @@ func (s *Service) RemovePeer(ctx context.Context, name string) error {
 func (s *Service) stopAbandoned(ctx context.Context, peer membership.UUID) error {
 	return s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {
 		status, err := s.local.statusOf(ctx, linkedVolumes(st)...)
-		if err != nil || !st.Has(membership.CapEndedLinks) {
+		if err != nil {
 			return nil, err
 		}
 		var rows []membership.Link

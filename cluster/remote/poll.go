@@ -190,8 +190,8 @@ func answerLink(local replication.Side, far *linkInfo) (replication.View, error)
 func (p *session) describe(st *membership.State) *poll {
 	out := &poll{Addresses: addresses(st), Verifies: true, Grant: &grant{
 		CapacityBytes: st.Replication.Peer(p.id).CapacityBytes, UsedBytes: p.usedBytes(&st.Replication)}}
-	out.Groups, out.Classes = st.Has(membership.CapGroups), membership.Classes(st.Disks).Names()
-	out.Regroups = st.Has(membership.CapRegroup)
+	out.Groups, out.Classes = true, membership.Classes(st.Disks).Names()
+	out.Regroups = true
 	for i := range st.Replication.Links {
 		if row := &st.Replication.Links[i]; p.running(st, row) {
 			out.Links = append(out.Links, infoOf(st, row))
@@ -253,7 +253,7 @@ func infoOf(st *membership.State, row *membership.Link) linkInfo {
 			Keep: replication.Retention(row.Retention), Class: membership.NamedClass(string(row.ReplicaClass))}
 		info.Offer.Strict = v.Strict
 		info.Offer.Class.Name = cmp.Or(row.ReplicaClass, v.Choice.Class.Name)
-	} else if st.Has(membership.CapFollowPrimary) {
+	} else {
 		info.LabelsSum = labelsSum(inheritedLabels(v, row))
 		if row.GivenName != "" && v.Name != row.GivenName {
 			info.OwnName = v.Name

@@ -22,7 +22,7 @@ type follower struct {
 
 // followGroups acts on the reply to a poll. The next round repeats what fails.
 func (p *session) followGroups(ctx context.Context, st *membership.State, theirs *poll) {
-	if !st.Has(membership.CapRegroup) || !theirs.Regroups {
+	if !theirs.Regroups {
 		return
 	}
 	f := follower{st, theirs, map[membership.UUID]replication.View{}, p.s.nowMs()}

@@ -30,10 +30,10 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 			_ = p.s.local.edit(ctx, func(*membership.State) (*membership.ReplicationEdit, error) {
 				return &membership.ReplicationEdit{DropLink: row.ID}, nil
 			})
-		case far != nil && far.Volume != "" && (row.PeerVolume == "" || row.Group.PeerName != peerGroup(st, &row, far)):
+		case far != nil && far.Volume != "" && (row.PeerVolume == "" || row.Group.PeerName != peerGroup(&row, far)):
 			_ = p.s.local.editLink(ctx, row.ID, func(l *membership.Link) {
 				l.PeerVolume = far.Volume
-				l.Group.PeerName = peerGroup(st, l, far)
+				l.Group.PeerName = peerGroup(l, far)
 			})
 		case far != nil && far.Offer != nil && far.View != nil && far.View.Role == replication.Primary && row.Replica:
 			if v := replicationOf(p.s.status.Load(), row.Vol); v != nil && v.Role == api.RoleReplica {
@@ -70,8 +70,8 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 
 // peerGroup returns the name to store for the other side's group. A replica stores it before it can
 // join that group, so that a failover in between can warn of the inconsistency.
-func peerGroup(st *membership.State, row *membership.Link, far *linkInfo) string {
-	if far.Group != nil && (row.Group.Members != 0 || st.Has(membership.CapRegroup)) {
+func peerGroup(row *membership.Link, far *linkInfo) string {
+	if far.Group != nil {
 		return cmp.Or(row.Group.PeerName, far.Group.Name)
 	}
 	return row.Group.PeerName
@@ -120,9 +120,7 @@ func (p *session) planReplica(st *membership.State, status *report.Status, far *
 		return nil, refusal.OfLayout(err)
 	}
 	c := &offer.Create
-	if st.Has(membership.CapFollowPrimary) {
-		row.GivenName = c.Name
-	}
+	row.GivenName = c.Name
 	c.Prefer(st, health.Working) // this replaces the primary's class if this cluster lacks it
 	edit := &membership.ReplicationEdit{Version: st.Replication.Version, Link: row, Replica: c}
 	if far.Group != nil && far.Group.Added {

@@ -33,7 +33,7 @@ func (q *BackupPoll) Answer(state *membership.State, node raid.NodeID, clock clu
 		out.Runs = append(out.Runs, q.dueRuns(state, &r, clock, paused)...)
 		check := b.Check(r.Name, node, q.Host)
 		passed := check != nil && check.Done && check.Error == ""
-		if !passed && q.Request == 0 && state.Has(membership.CapBackupCare) {
+		if !passed && q.Request == 0 {
 			out.Checks[r.Name] = check
 		}
 	}

@@ -306,12 +306,9 @@ func (s *Backups) describe(ctx context.Context, state *membership.State, x *memb
 func (s *Backups) UpdateSeries(ctx context.Context, id string, u api.BackupSeriesUpdate) (*api.BackupSeries, error) {
 	c := &membership.BackupUpdate{Series: id, Pin: u.Pin, Unpin: u.Unpin, Cancel: u.Cancel,
 		Damage: (*membership.BackupDamage)(u.Damage)}
-	state, err := s.cluster.node.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	c.Verified = u.Damage != nil && !u.Partial && state.Has(membership.CapBackupCare)
-	if err = s.Agents.Record(ctx, c); err == nil && u.Acknowledge {
+	c.Verified = u.Damage != nil && !u.Partial
+	err := s.Agents.Record(ctx, c)
+	if err == nil && u.Acknowledge {
 		_, err = s.cluster.propose(ctx, &membership.BackupAcknowledge{Series: id})
 	}
 	if err != nil {

@@ -58,16 +58,13 @@ func checkDiskClass(s *report.Status, class string) error {
 	if err := membership.DiskClass(class).Valid(); err != nil {
 		return invalid("%v", err)
 	}
-	return checkHasClasses(s)
+	return nil
 }
 
 // CheckVolumeClass returns why a volume cannot be given a class. An empty class is no request.
 func CheckVolumeClass(s *report.Status, class string) error {
 	if class == "" {
 		return nil
-	}
-	if err := checkHasClasses(s); err != nil {
-		return err
 	}
 	if err := membership.DiskClass(class).Among(report.Classes(s.Disks).Names()); err != nil {
 		return invalid("%v", err)
@@ -79,20 +76,10 @@ func CheckVolumeClass(s *report.Status, class string) error {
 // the class exists.
 func checkReplicaClass(s *report.Status, class string) error {
 	switch class {
-	case "":
+	case "", api.ClassAny:
 		return nil
-	case api.ClassAny:
-		return checkHasClasses(s)
 	}
 	return checkDiskClass(s, class)
-}
-
-func checkHasClasses(s *report.Status) error {
-	if membership.CapClasses.At(s.FeatureLevel) {
-		return nil
-	}
-	return fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
-		"disk classes are available only after the upgrade of the cluster is finished")
 }
 
 // sourceSearchMax bounds the search for the source of a stream, which asks volume by volume.

@@ -94,13 +94,8 @@ func (s *Clones) askParent(ctx context.Context, parent *report.VolumeStatus, spe
 	return id, err
 }
 
-// findVolume finds a volume in a cluster that supports clones.
 func (s *Clones) findVolume(ctx context.Context, name string) (*report.VolumeStatus, error) {
-	st, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
-	if err == nil && !membership.CapClones.At(st.Cluster.FeatureLevel) {
-		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then run: clade upgrade finish",
-			"the cluster still runs at the feature level of an older release, which has no instant clones")
-	}
+	_, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	return v, err
 }
 

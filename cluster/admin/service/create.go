@@ -227,20 +227,7 @@ func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec
 	if err := CheckTransport(&st.Cluster, c.Hosts, c.NVMe); err != nil {
 		return nil, err
 	}
-	switch {
-	case membership.CapCreateOptions.At(st.Cluster.FeatureLevel):
-		c.Chosen = c.Disks
-	case len(c.Hosts) > 0:
-		return nil, fail(api.CodeNeedsUpgrade, "create it with the access nobody and attach the hosts afterwards, "+
-			"or upgrade all nodes and run: clade upgrade finish",
-			"the cluster still runs at the feature level of an older release, which cannot create a volume attached")
-	case len(c.Labels) > 0:
-		return nil, fail(api.CodeNeedsUpgrade, "set the labels afterwards with clade volume label, "+
-			"or upgrade all nodes and run: clade upgrade finish",
-			"the cluster still runs at the feature level of an older release, which cannot create a volume with labels")
-	default:
-		c.Open = false // every new volume is
-	}
+	c.Chosen = c.Disks
 	if spec.Slot == nil {
 		slot, err := x.chooseSlot(&st.Cluster, asOf, wanted)
 		if err != nil {
@@ -250,7 +237,7 @@ func (x *creations) withDefaults(st *Status, asOf time.Time, spec api.VolumeSpec
 	} else if err := report.SlotsOf(&st.Cluster).Check(*spec.Slot); err != nil {
 		return nil, err
 	}
-	c.NotStrict = spec.NotStrict && membership.CapStrict.At(st.Cluster.FeatureLevel)
+	c.NotStrict = spec.NotStrict
 	c.Inherit(membership.DiskClass(spec.PreferClass))
 	c.Name, c.CreatedMs = nameInSlot(spec.Name, c.Slot), time.Now().UnixMilli()
 	return &c, nil
@@ -289,7 +276,7 @@ func checkSame(st *Status, v *report.VolumeStatus, spec api.VolumeSpec) error {
 		differs = fmt.Sprintf("strict %t", v.Strict)
 	case spec.MACs != 0 && v.MACsPerPath != int(spec.MACs):
 		differs = fmt.Sprintf("macs %d", v.MACsPerPath)
-	case membership.CapMigration.At(st.Cluster.FeatureLevel) && !slices.Equal(v.ChosenDisks, c.Disks):
+	case !slices.Equal(v.ChosenDisks, c.Disks):
 		differs = fmt.Sprintf("disks %v", []raid.DiskID(v.ChosenDisks))
 	case slices.ContainsFunc(slices.Collect(maps.Keys(c.Labels)), otherLabel):
 		differs = "other labels"
@@ -320,8 +307,7 @@ func checkSameOrigin(st *Status, v *report.VolumeStatus, snapshot membership.UUI
 	if snapshot != (membership.UUID{}) {
 		wanted = hex.EncodeToString(snapshot[:])
 	}
-	unrecorded := v.CopyOf == "" &&
-		(!membership.CapDiscardCopy.At(st.Cluster.FeatureLevel) || (v.Space != nil && v.Space.Receiving))
+	unrecorded := v.CopyOf == "" && v.Space != nil && v.Space.Receiving
 	if v.Origin != nil || v.IsReplica() || (v.CopyOf != wanted && !unrecorded) {
 		return fail(api.CodeExists, "choose another name", "volume %s already exists with another origin", v.Name)
 	}

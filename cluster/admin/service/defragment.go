@@ -7,12 +7,11 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
-	"clade/membership"
 )
 
 // Defragment starts to defragment a volume, or returns the operation that is in progress.
 func (s *Service) Defragment(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	v, err := s.findDefragmentable(ctx, name)
+	_, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	if err != nil {
 		return nil, err
 	}
@@ -35,7 +34,7 @@ func (s *Service) Defragment(ctx context.Context, name string, opt api.ActionOpt
 
 // CancelDefragment ends a requested run. It succeeds if there is none.
 func (s *Service) CancelDefragment(ctx context.Context, name string) error {
-	v, err := s.findDefragmentable(ctx, name)
+	_, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
 	if err == nil {
 		_, err = s.cluster.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotDefragment, Cancel: true})
 	}
@@ -45,15 +44,6 @@ func (s *Service) CancelDefragment(ctx context.Context, name string) error {
 		})
 	}
 	return err
-}
-
-func (s *Service) findDefragmentable(ctx context.Context, name string) (*report.VolumeStatus, error) {
-	st, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
-	if err == nil && !membership.CapDefragment.At(st.Cluster.FeatureLevel) {
-		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then run: clade upgrade finish",
-			"the cluster still runs at the feature level of an older release, which cannot defragment volumes")
-	}
-	return v, err
 }
 
 // requestedDefragment returns the requested run that is in progress, or nil.

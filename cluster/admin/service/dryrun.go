@@ -18,20 +18,8 @@ func (g gateway) act(ctx context.Context, q wire.AdminRequest, result *api.Resul
 	if !result.DryRun {
 		return g.execute(ctx, q)
 	}
-	st, err := g.node.Status(ctx, nil, noVolume)
-	if err != nil {
-		return nil, err
-	}
 	// A proposal is checked by this node, and a request about snapshots by the volume's owner.
-	needs := membership.CapBarrier // older nodes have no resource API, and check only migrations
-	if q.Snapshot != nil {
-		needs = membership.CapDryRun
-	}
-	if needs.At(st.Cluster.FeatureLevel) {
-		_, err = g.node.Plan(ctx, q)
-	} else {
-		result.Warnings = append(result.Warnings, partlyChecked)
-	}
+	_, err := g.node.Plan(ctx, q)
 	return &wire.AdminReply{}, err
 }
 
@@ -49,10 +37,6 @@ func (g gateway) foreseeVolume(ctx context.Context, c *membership.Create) (*api.
 	state, err := g.node.State(ctx)
 	if err != nil {
 		return nil, err
-	}
-	if !state.Has(membership.CapCreateDryRun) {
-		return nil, fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
-			"the dry run of a creation is available only after the upgrade of the cluster is finished")
 	}
 	if err := g.apply(ctx, c, newResult(true)); err != nil {
 		return nil, err

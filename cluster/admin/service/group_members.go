@@ -66,8 +66,6 @@ func checkGroupable(st *Status, volumes []*report.VolumeStatus, peer string) err
 		case !replicatedSeparately(v):
 			continue
 		case x.Peer != peer || x.Role != api.RolePrimary:
-		case !membership.CapRegroup.At(st.Cluster.FeatureLevel):
-			next = "to keep its replica, first run clade upgrade finish. Otherwise: "
 		case !working(x):
 			next = "to keep its replica, wait until clade replication status shows it as idle. Otherwise: "
 		default:
@@ -117,7 +115,7 @@ func shrinkable(st *Status, g *api.Group, leaving []raid.VolumeID) bool {
 			stays = true
 		}
 	}
-	return leaves && stays && membership.CapRegroup.At(st.Cluster.FeatureLevel)
+	return leaves && stays
 }
 
 // removeMembers takes volumes out of a shrinkable group, and returns warnings for the operator.
@@ -144,10 +142,8 @@ func checkRemovable(st *Status, g *api.Group, volumes []raid.VolumeID) error {
 	for _, vol := range volumes {
 		x := st.volumeByID(vol).Replication
 		if x != nil && x.Group == g.Name && x.Membership == "" && x.State != api.ReplicationStopped {
-			next := "to end the group's replication: "
-			if membership.CapRegroup.At(st.Cluster.FeatureLevel) {
-				next = "remove it where the group is primary, while replication is working. Otherwise, " + next
-			}
+			const next = "remove it where the group is primary, while replication is working. Otherwise, " +
+				"to end the group's replication: "
 			return fail(api.CodeInUse, next+report.LinkCommand(x, "stop"),
 				"volume %s is part of the recovery points of group %s", x.Address, g.Name)
 		}

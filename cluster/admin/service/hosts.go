@@ -75,7 +75,6 @@ func (s *Service) PutHost(ctx context.Context, spec api.HostSpec, replace bool) 
 	st, err := s.cluster.latest(ctx)
 	if err == nil && spec.NVMe != nil {
 		c.Seen = st.Cluster.Applied
-		err = checkNVMeLevel(&st.Cluster)
 	}
 	exposed := replace && c.Revoke // the present key must not be kept
 	if err == nil && spec.NVMe.RequestsKey() && !exposed {

@@ -20,11 +20,10 @@ func usesJumboFrames(s *report.Status) bool { return s.SectorCount >= membership
 
 // checkJumboFrames returns an error unless jumbo frames pass between the storage nodes.
 func (s Settings) checkJumboFrames(ctx context.Context) error {
-	st, err := s.cluster.latest(ctx)
-	if err != nil || !membership.CapJumboFrames.At(st.Cluster.FeatureLevel) {
-		return err // at a lower feature level no node probes, and the command itself is refused
+	if err := s.cluster.node.Barrier(ctx); err != nil {
+		return err
 	}
-	st, _, err = s.cluster.await(ctx, jumboWait, func(st *Status) bool { return jumboObstacle(&st.Cluster) == nil })
+	st, _, err := s.cluster.await(ctx, jumboWait, func(st *Status) bool { return jumboObstacle(&st.Cluster) == nil })
 	if err != nil {
 		return err
 	}

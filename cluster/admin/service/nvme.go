@@ -1,7 +1,6 @@
 package service
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"net/netip"
@@ -66,15 +65,6 @@ func (g gateway) keepKey(ctx context.Context, c *membership.HostAdd) error {
 	return nil
 }
 
-// checkNVMeLevel keeps commands from nodes of older releases, which cannot parse them.
-func checkNVMeLevel(s *report.Status) error {
-	if membership.CapNVMe.At(s.FeatureLevel) {
-		return nil
-	}
-	return fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
-		"NVMe/TCP is available only after the upgrade of the cluster is finished")
-}
-
 // CheckTransport returns an error if hosts would be attached over a transport that no node serves.
 func CheckTransport(s *report.Status, hosts []string, overNVMe bool) error {
 	for i := range s.Hosts {
@@ -90,9 +80,9 @@ func CheckTransport(s *report.Status, hosts []string, overNVMe bool) error {
 			return fail(api.CodeConflict, next, "no node has a SAN, so host %s cannot use AoE", h.Name)
 		}
 		if (overNVMe || len(h.MACs) == 0) && len(s.NVMeAddresses()) == 0 {
-			return cmp.Or[error](checkNVMeLevel(s), fail(api.CodeConflict,
+			return fail(api.CodeConflict,
 				`on each node in turn, add listen = ["IP:4420"] under [nvme] in config.toml, and restart the node`,
-				"no node listens for NVMe/TCP"))
+				"no node listens for NVMe/TCP")
 		}
 	}
 	return nil

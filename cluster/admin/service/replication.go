@@ -86,12 +86,7 @@ var defaultRetention = api.Retention{Hourly: 24, Daily: 7}
 // ready waits until the node is up to date, and checks that the cluster supports replication. The
 // status has no volumes.
 func (r *Replication) ready(ctx context.Context) (*Status, error) {
-	st, err := r.cluster.withoutVolumes().latest(ctx)
-	if err == nil && !membership.CapReplication.At(st.Cluster.FeatureLevel) {
-		return nil, fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
-			"replication is available only after the upgrade of the cluster is finished")
-	}
-	return st, err
+	return r.cluster.withoutVolumes().latest(ctx)
 }
 
 // find looks up the subject of a change.

@@ -69,9 +69,6 @@ func (s Settings) Update(ctx context.Context, change api.Settings) (*api.Setting
 		}
 	}
 	if change.AutoShelves != "" {
-		if _, err := Shelves(s).latest(ctx); err != nil {
-			return nil, err
-		}
 		if _, err := s.cluster.propose(ctx, &membership.SetAutoShelves{On: change.AutoShelves == "on"}); err != nil {
 			return nil, err
 		}

@@ -36,7 +36,7 @@ func findShelf(st *Status, number int) *api.Shelf {
 // Add claims a shelf, or opens a retired one again, and reports whether the shelf is new. It waits
 // for the claim, unless that takes unusually long.
 func (s Shelves) Add(ctx context.Context, spec api.ShelfSpec) (_ *api.Shelf, isNew bool, _ error) {
-	st, err := s.latest(ctx)
+	st, err := s.cluster.latest(ctx)
 	if err != nil {
 		return nil, false, err
 	}
@@ -104,7 +104,7 @@ func (s Shelves) Retire(ctx context.Context, number int) (*api.Shelf, error) {
 	if err := CheckShelf(number); err != nil {
 		return nil, err
 	}
-	if _, err := s.latest(ctx); err != nil {
+	if _, err := s.cluster.latest(ctx); err != nil {
 		return nil, err
 	}
 	if _, err := s.cluster.propose(ctx, &membership.ShelfRetire{Number: uint16(number)}); err != nil {
@@ -118,16 +118,6 @@ func (s Shelves) Retire(ctx context.Context, number int) (*api.Shelf, error) {
 		return x, nil
 	}
 	return nil, fail(api.CodeNotFound, "see clade shelf list", "there is no shelf %d", number)
-}
-
-// latest returns the status of a cluster that can have further shelves.
-func (s Shelves) latest(ctx context.Context) (*Status, error) {
-	st, err := s.cluster.latest(ctx)
-	if err == nil && !membership.CapShelves.At(st.Cluster.FeatureLevel) {
-		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then run: clade upgrade finish",
-			"the cluster still runs at the feature level of an older release, which has only one shelf")
-	}
-	return st, err
 }
 
 // awaitSlot returns st, unless it has no free slot while a shelf is being added. Then it waits.

@@ -226,9 +226,8 @@ func growCommand(st *Status, v *report.VolumeStatus, change api.VolumeUpdate) (_
 		return nil, errGrownMeanwhile
 	case c.SizeBytes < v.SizeBytes:
 		return nil, invalid("volume %s has %d bytes and cannot shrink to %d", v.Name, v.SizeBytes, c.SizeBytes)
-	case membership.CapGrowFrom.At(st.Cluster.FeatureLevel):
-		c.FromBytes = change.FromBytes
 	}
+	c.FromBytes = change.FromBytes
 	c.Disks, err = st.diskSet(change.Disks)
 	return c, err
 }

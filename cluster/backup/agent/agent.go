@@ -18,7 +18,6 @@ import (
 	"os"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"clade/cluster/admin/lowlevel"
@@ -50,11 +49,10 @@ type Agent struct {
 
 	transport http.RoundTripper // replaces the network to S3 in tests
 
-	id    string
-	host  string
-	level atomic.Int64 // the cluster's feature level
-	jobs  sync.WaitGroup
-	wake  chan struct{} // a job has finished, so more may be due
+	id   string
+	host string
+	jobs sync.WaitGroup
+	wake chan struct{} // a job has finished, so more may be due
 
 	mu           sync.Mutex
 	running      map[string]string // the queue of each job, by the id of its series or restore
@@ -98,14 +96,11 @@ func (a *Agent) poll(ctx context.Context) error {
 	a.mu.Lock()
 	q := lowlevel.BackupPoll{Agent: a.id, Request: a.Request, Running: slices.Collect(maps.Keys(a.running))}
 	a.mu.Unlock()
-	if a.hasLevel13() { // older nodes reject unknown keys
-		q.Host = a.host
-	}
+	q.Host = a.host
 	var work lowlevel.BackupWork
 	if err := a.post(ctx, lowlevel.PathBackupWork, q, &work); err != nil {
 		return err
 	}
-	a.level.Store(int64(work.FeatureLevel))
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	maps.DeleteFunc(a.repositories, func(name string, r *repository) bool { return r.version != work.Versions[name] })
@@ -163,12 +158,9 @@ func (a *Agent) start(id, queue string, job func() (claimed bool)) {
 	})
 }
 
-// hasLevel13 reports whether commands may use the fields of membership.CapBackupCare.
-func (a *Agent) hasLevel13() bool { return membership.CapBackupCare.At(int(a.level.Load())) }
-
 // waiting returns what a claim may say about an outage.
 func (a *Agent) waiting(p backup.Progress) string {
-	if p.Waiting == "" || !a.hasLevel13() {
+	if p.Waiting == "" {
 		return ""
 	}
 	return errorText(errors.New(p.Waiting))

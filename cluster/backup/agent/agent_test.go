@@ -12,17 +12,15 @@ import (
 var daily = membership.BackupKeep{Daily: 7}
 
 func TestALongBackupSurvivesWrongClocks(t *testing.T) {
-	for _, level := range []int{int(membership.CapBackups), membership.MaxFeatureLevel} {
-		simulate(t, 1, level, func(w *world) {
-			w.skew[2], w.skew[3] = -time.Hour, 6*time.Minute
-			w.network.partTime = 12 * time.Minute
-			db := w.addVolume("db", 1)
-			w.schedule(db, daily)
-			if w.settle(); w.series(db).Number != 1 {
-				t.Errorf("at level %d, the backup has taken %d runs", level, w.series(db).Number)
-			}
-		})
-	}
+	simulate(t, 1, membership.MaxFeatureLevel, func(w *world) {
+		w.skew[2], w.skew[3] = -time.Hour, 6*time.Minute
+		w.network.partTime = 12 * time.Minute
+		db := w.addVolume("db", 1)
+		w.schedule(db, daily)
+		if w.settle(); w.series(db).Number != 1 {
+			t.Errorf("the backup has taken %d runs", w.series(db).Number)
+		}
+	})
 }
 
 func TestABackupWaitsForTheLeaderToApplyItsClaim(t *testing.T) {
@@ -52,23 +50,6 @@ func TestARequestedBackupStartsSoonAfterAnOutage(t *testing.T) {
 		}
 		w.network.s3Status = 0
 		w.await("the backup", time.Minute, func() bool { return w.series(db).Request.Begun })
-	})
-}
-
-func TestASeriesContinuesAfterAnUpgrade(t *testing.T) {
-	simulate(t, 1, int(membership.CapBackups), func(w *world) {
-		db := w.addVolume("db", 600)
-		w.schedule(db, daily)
-		for range 2 {
-			w.settle()
-			w.nextDay()
-		}
-		w.State.FeatureLevel = membership.MaxFeatureLevel
-		w.settle()
-		w.audit()
-		if x := w.series(db); x.Backups != 3 || x.Last.Full || w.State.Backups().Repositories[0].ID == "" {
-			t.Errorf("the repository has no id, or the series has not continued: %+v", x)
-		}
 	})
 }
 

@@ -72,7 +72,7 @@ func (r *repository) open(ctx context.Context) (*backup.Repository, error) {
 func (r *repository) lacksID() bool {
 	r.agent.mu.Lock()
 	defer r.agent.mu.Unlock()
-	return r.config.ID == "" && r.agent.hasLevel13()
+	return r.config.ID == ""
 }
 
 // try opens the repository and tests it. It passes the result to tell, even if the attempt hangs.
@@ -157,6 +157,6 @@ func (r *repository) fail(ctx context.Context, request uint64, cause error) {
 	a.mu.Unlock()
 	a.Log.Error("cannot use the repository", "repository", r.name, "err", cause)
 	c := &membership.RepositoryFail{Name: r.name, Error: errorText(fmt.Errorf("on %s: %w", a.host, cause)),
-		Outage: outage && a.hasLevel13()}
+		Outage: outage}
 	_ = a.report(ctx, c, nil) // the next attempt reports again
 }

@@ -96,12 +96,10 @@ func (x *run) inspect(ctx context.Context, r *repository, begin *membership.Back
 // ending returns the command that ends the run.
 func (x *run) ending(err error) *membership.BackupEnd {
 	c := &membership.BackupEnd{RunRef: x.ref, Error: errorText(err), Lost: blocks.IsLost(err), Damage: x.damage.Load()}
-	switch {
-	case !x.agent.hasLevel13():
-	case x.Kind == membership.RunVerify:
+	if x.Kind == membership.RunVerify {
 		c.SlicesRead = uint16(x.slicesRead.Load())
 		c.SlicesLeft = uint16(x.Slices) - c.SlicesRead
-	default:
+	} else {
 		c.NoSpace = errors.Is(err, backup.ErrFull)
 	}
 	return c
@@ -109,7 +107,7 @@ func (x *run) ending(err error) *membership.BackupEnd {
 
 // admit moves a backup to the lane for its size (B19).
 func (x *run) admit(ctx context.Context, bytes uint64) error {
-	if !x.agent.hasLevel13() || membership.LaneOf(bytes) <= x.Series.Lane {
+	if membership.LaneOf(bytes) <= x.Series.Lane {
 		return nil
 	}
 	var row membership.Series

@@ -25,11 +25,7 @@ func (x *run) verify(ctx context.Context, progress func(backup.Progress)) error 
 		paused = time.Since(began) > verifyTurn
 		return paused
 	}
-	switch {
-	case !membership.CapBackupCare.At(x.work.FeatureLevel): // the row only counts the verifications
-		const days = 30
-		o = backup.VerifyOptions{Slice: x.Series.Verified % days, Of: days, Progress: progress}
-	case x.Slices == 0:
+	if x.Slices == 0 {
 		o.Only = []string{}
 	}
 	found, err := x.repository.Verify(ctx, x.Series.ID, o)

@@ -10,7 +10,6 @@ import (
 	"clade/cluster/backup"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
-	"clade/membership"
 )
 
 // Scope says how much a restore gives back besides the volumes. Each includes the previous one.
@@ -74,11 +73,7 @@ func NewPlan(ctx context.Context, c Cluster, q Request) (_ *Plan, err error) {
 	if p.status, err = c.status(ctx); err != nil {
 		return nil, err
 	}
-	switch {
-	case !membership.CapBackups.At(p.status.FeatureLevel):
-		return nil, refusal.Refuse(refusal.NeedsUpgrade, "Upgrade all nodes, then run: clade upgrade finish",
-			"a restore needs a finished upgrade; until then, clade backup extract can write an image")
-	case slices.ContainsFunc(p.status.Problems, func(x report.Problem) bool { return x.Key == report.SiteOffKey }):
+	if slices.ContainsFunc(p.status.Problems, func(x report.Problem) bool { return x.Key == report.SiteOffKey }) {
 		return nil, refusal.Fail(refusal.Refused, "To switch it on: clade site on", "the site is switched off")
 	}
 	for i, v := range p.status.Volumes {

@@ -49,7 +49,7 @@ func (v *Volume) defragmentJob() (job sweepJob, ok bool) {
 	case state.Stale && nowNs-d.staleNs >= measureDelayNs && !sweep.Status().Recorded:
 		ended := func(blockmap.Result) { d.staleNs = 0 }
 		return sweepJob{queue: &v.node.defragments, step: sweep.Measure, ended: ended}, true
-	case wanted && v.node.Known.State.Has(membership.CapDefragment) && v.Conf.DefragmentWaitsFor() == "":
+	case wanted && v.Conf.DefragmentWaitsFor() == "":
 		step := func(token uint64) { sweep.Defragment(token, v.missingWorkspace() > 0) }
 		return sweepJob{queue: &v.node.defragments, step: step, ended: v.defragmented}, true
 	}

@@ -146,7 +146,6 @@ func TestWhatARunThatWaitsReports(t *testing.T) {
 		obstacle string
 		wantMiB  uint64
 	}{
-		"for its feature level": {func(v *served) { v.State.FeatureLevel = int(membership.CapDefragment) - 1 }, "", 0},
 		"for space, like hosts": {func(v *served) { v.write(512, 512, 1); v.snapshot("a") }, "",
 			membership.UnboundedMiB},
 	} {

@@ -75,8 +75,7 @@ func (p *pins) propose(c *snapshotCall, snapshot [16]byte, command membership.Bo
 	c.when(func() bool { return p.node.Known.NextVolume != id }, then)
 }
 
-// step updates the pins, and uses up the id of a proposal that has not applied. Before
-// SkipVolumeID exists, only the export itself can do that; it is never refused for another reason.
+// step updates the pins, and uses up the id of a proposal that has not applied.
 func (p *pins) step() {
 	p.update()
 	for i := range p.proposals {
@@ -84,10 +83,7 @@ func (p *pins) step() {
 		if p.node.now-x.sentNs < proposalPatienceNs {
 			continue
 		}
-		command := x.command
-		if p.node.Known.State.Has(membership.CapClones) {
-			command = &membership.SkipVolumeID{ID: x.id}
-		}
+		command := &membership.SkipVolumeID{ID: x.id}
 		x.sentNs, p.node.Wants.Commands = p.node.now, append(p.node.Wants.Commands, command)
 	}
 }

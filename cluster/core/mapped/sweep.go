@@ -5,7 +5,6 @@ import (
 	"slices"
 
 	"clade/cluster/core/wire"
-	"clade/membership"
 	"clade/raid/blockmap"
 	"clade/raid/owner"
 )
@@ -75,7 +74,7 @@ func (v *Volume) sweepStep() {
 		return
 	}
 	sweep := &m.Blocks.Snapshots.Sweep
-	sweep.AllowRecords(v.node.Known.State.Has(membership.CapMoveRecords))
+	sweep.AllowRecords(true)
 	moved := sweep.Status().Moved
 	s.busy = true
 	m.Ask(func(_ *blockmap.Keeper, token uint64) { job.step(token) }, func(r blockmap.Result) {

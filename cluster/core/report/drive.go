@@ -63,7 +63,7 @@ func (d *DiskStatus) smartProblem(s *Status) {
 	switch {
 	case d.UsedMiB == 0:
 		do = fmt.Sprintf("it holds no data, so remove it: clade disk remove %d", d.ID)
-	case !d.Emptying && membership.CapMigration.At(s.FeatureLevel):
+	case !d.Emptying:
 		do = fmt.Sprintf("migrate its data while it still works: clade disk evacuate %d; if the other disks cannot "+
 			"take the data, on node %s: clade disk replace %[1]d PATH", d.ID, d.NodeName)
 	}

@@ -39,9 +39,7 @@ func (s *Status) mayForce(v *VolumeStatus) bool {
 	if f == nil || f.Needless {
 		return false
 	}
-	takesOldData := v.Space == nil || membership.CapRewind.At(s.FeatureLevel)
-	hasUsableData := !f.OldDataOnly || (len(f.Behind) > 0 && takesOldData)
-	return hasUsableData && membership.CapRecovery.At(s.FeatureLevel)
+	return !f.OldDataOnly || len(f.Behind) > 0
 }
 
 // forceHint returns the advice to force a volume whose disks are dead. It is silent while they are

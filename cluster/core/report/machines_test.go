@@ -85,7 +85,6 @@ func TestWhenParityIsSuggested(t *testing.T) {
 	check(t, reported("no-parity"), []situation{
 		{"another node has space", unchanged, "[no-parity choice]|--layout 1+1 ("},
 		{"for several volumes", func(w *scene) { w.serve(1, 0, 1) }, "e7.1, e7.2|likewise"},
-		{"before migrations exist", func(w *scene) { w.below(membership.CapMigration) }, "[]"},
 		{"while a node is not up", func(w *scene) { w.node(2).Held = false }, "[]"},
 		{"in the trash", func(w *scene) { w.trash(1) }, "[]"},
 		{"not served", func(w *scene) { w.stall(1) }, "[]"},

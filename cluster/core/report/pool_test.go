@@ -175,10 +175,6 @@ func TestWhatAThinVolumeIsBusyWith(t *testing.T) {
 		}, "[volume-1]|waiting: cannot return"},
 		{"returning space is blocked", func(w *scene) { shrink(w, "EIO") },
 			"[volume-1-shrink-blocked notice]|now: EIO|volume scrub e7.1"},
-		{"returning space needs an upgrade", func(w *scene) {
-			shrink(w, "too far")
-			w.below(membership.CapMoveRecords)
-		}, "too far -> upgrade all nodes"},
 		{"a block cannot be moved", func(w *scene) {
 			shrink(w, "EIO")
 			w.thin(1).Sweep.Stuck = "EIO"

@@ -211,7 +211,7 @@ func (w *View) diskProblem(s *Status, d *DiskStatus, x *wire.DiskNote, unused bo
 func (w *View) hasLocalSpare(d *DiskStatus) bool {
 	s := w.State
 	fits := func(id raid.DiskID) bool { return id != d.ID && s.CheckSpare(s.Disk(id), s.Disk(d.ID)) == nil }
-	return s.Has(membership.CapMigration) && d.UsedMiB > 0 && slices.ContainsFunc(s.DisksOf(d.Node), fits)
+	return d.UsedMiB > 0 && slices.ContainsFunc(s.DisksOf(d.Node), fits)
 }
 
 func (w *View) lossAdvice(d *DiskStatus, unused bool) string {

@@ -18,11 +18,6 @@ func TestDisksThatCannotBeUsed(t *testing.T) {
 			w.addDisk(3)
 			w.fail(3)
 		}, "disk evacuate 3|!disk replace"},
-		{"its node has a spare before migrations exist", func(w *scene) {
-			w.addDisk(3)
-			w.fail(3)
-			w.below(membership.CapMigration)
-		}, "disk replace 3|!disk evacuate"},
 		{"the spare is too small", func(w *scene) {
 			w.disk(4).CapacityMiB = 100
 			w.fail(3)
@@ -138,10 +133,6 @@ func TestDoubtfulDrives(t *testing.T) {
 		{"an empty disk predicts its failure", func(w *scene) { w.note(4).Smart = failing }, "disk remove 4"},
 		{"it is being evacuated already", func(w *scene) { w.note(3).Smart, w.disk(3).Evacuating = failing, true },
 			"wait until it is empty"},
-		{"before migrations exist", func(w *scene) {
-			w.note(3).Smart = failing
-			w.below(membership.CapMigration)
-		}, "disk detach 3|!evacuate"},
 		{"worn out", func(w *scene) { w.note(3).Smart = &wire.Smart{WearPercent: new(90)} },
 			"[disk-3-worn notice]|90%"},
 		{"a little worn", func(w *scene) {

@@ -37,7 +37,7 @@ func (t *MoveWatch) Add(w *View, out *Status) {
 	if out.Capacity != nil {
 		t.rebuilds.add(s, w.NowNs, out.Capacity, out.Classes)
 	}
-	if !s.Has(membership.CapMigration) || s.Former(w.Self) {
+	if s.Former(w.Self) {
 		return
 	}
 	opt := plan.CurrentOptions(w.State)
@@ -211,12 +211,9 @@ func (w *View) rebuildNotices(out *Status) {
 
 // replaceText says how a disk that still works is taken out of service.
 func (s *Status) replaceText(d *DiskStatus) string {
-	switch {
-	case d.Emptying:
+	if d.Emptying {
 		return "wait until it is empty (clade migration list)"
-	case membership.CapMigration.At(s.FeatureLevel):
-		return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk "+
-			"evacuate %d", d.ID, d.NodeName, d.ID)
 	}
-	return fmt.Sprintf("clade disk detach %d, then clade disk replace %d PATH", d.ID, d.ID)
+	return fmt.Sprintf("clade disk replace %d PATH on node %s, or let the other disks take its data: clade disk "+
+		"evacuate %d", d.ID, d.NodeName, d.ID)
 }

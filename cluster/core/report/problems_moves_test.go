@@ -103,10 +103,6 @@ func TestMigrationsAreListedByTheirReason(t *testing.T) {
 	}
 	check(t, movesText, []situation{
 		{"none", unchanged, "^healthy []"},
-		{"before migrations exist", func(w *scene) {
-			w.evacuate(3)
-			w.below(membership.CapMigration)
-		}, "^healthy []"},
 		{"this node was removed", func(w *scene) {
 			w.evacuate(3)
 			w.Self, w.State.NextNode = 5, 6

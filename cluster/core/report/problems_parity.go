@@ -13,7 +13,7 @@ import (
 // a node is down, that node comes first.
 func (s *Status) parityNotice(state *membership.State) {
 	down := func(x NodeStatus) bool { return x.State != "up" }
-	if !state.Has(membership.CapMigration) || slices.ContainsFunc(s.Nodes, down) {
+	if slices.ContainsFunc(s.Nodes, down) {
 		return
 	}
 	var bare []*VolumeStatus

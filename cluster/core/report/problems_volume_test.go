@@ -162,12 +162,6 @@ func TestVolumesThatAreNotServed(t *testing.T) {
 			w.stale(3)
 			w.unplug(1, 2)
 		}, force + " --old-data"},
-		{"old data is of no use before rewinds exist", func(w *scene) {
-			w.thin(1)
-			w.stale(3)
-			w.unplug(1, 2)
-			w.below(membership.CapRewind)
-		}, "!force"},
 		{"two disks are detached", func(w *scene) {
 			w.disk(2).State, w.disk(3).State = membership.DiskDetached, membership.DiskDetached
 		}, "these are detached: disks 2 and 3.|disk attach|" + force},

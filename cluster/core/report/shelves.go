@@ -11,15 +11,9 @@ import (
 // fewSlots is the number of free slots below which a cluster needs another shelf.
 const fewSlots = 32
 
-// addShelfAdvice says how a cluster at a feature level gets more addresses.
-func addShelfAdvice(level int) string {
-	const advice = "update all CSI drivers and fence agents to this release, then run: clade shelf add, " +
-		"or: clade shelf auto on"
-	if !membership.CapShelves.At(level) {
-		return "upgrade all nodes and run clade upgrade finish; " + advice
-	}
-	return advice
-}
+// addShelfAdvice says how a cluster gets more addresses.
+const addShelfAdvice = "update all CSI drivers and fence agents to this release, then run: " +
+	"clade shelf add, or: clade shelf auto on"
 
 // Conflicts says who else on the SAN uses the cluster's shelves.
 type Conflicts struct {
@@ -139,7 +133,7 @@ func (c Conflicts) problems(s *membership.State, out *Status) {
 			"the cluster has %d volumes and exported snapshots, and can have %d", used, membership.MaxVolumes)
 	case s.Shelves.Auto || s.Shelves.Adding() || len(c.Rivals) > 0 || !c.NeedsShelf(s):
 	default:
-		out.notice("slots", addShelfAdvice(s.FeatureLevel), "fewer than %d addresses are left for new volumes",
+		out.notice("slots", addShelfAdvice, "fewer than %d addresses are left for new volumes",
 			fewSlots)
 	}
 	if open > membership.SlotsPerShelf && out.HasSAN() {

@@ -20,12 +20,11 @@ type Slots struct {
 	newest   int             // the slot that was assigned last
 	reserved []api.SlotRange // for replicas
 	adding   bool
-	level    int // the cluster's feature level
 }
 
 // SlotsOf returns the slots of a cluster.
 func SlotsOf(s *Status) *Slots {
-	x := &Slots{taken: make(map[int]bool, len(s.Volumes)+len(s.TakenSlots)), level: s.FeatureLevel}
+	x := &Slots{taken: make(map[int]bool, len(s.Volumes)+len(s.TakenSlots))}
 	for _, shelf := range s.Shelves {
 		if shelf.Slots != nil {
 			x.shelves = append(x.shelves, shelf)
@@ -168,7 +167,7 @@ func (x *Slots) Check(slot int) error {
 // exhausted says why there is no slot.
 func (x *Slots) exhausted() error {
 	what := "no active shelf has a free slot (clade shelf list)"
-	next := addShelfAdvice(x.level)
+	next := addShelfAdvice
 	if !x.Several() && x.open(0) {
 		what = fmt.Sprintf("all slots from 1 to %d are taken: one shelf holds at most %d volumes",
 			membership.MaxMinor, membership.SlotsPerShelf)

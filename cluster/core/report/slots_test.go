@@ -90,13 +90,6 @@ func TestTheEndOfAddressesIsAnnounced(t *testing.T) {
 }
 
 func TestAddressAdviceFitsTheCluster(t *testing.T) {
-	s := withVolumes(t, 0, 255)
-	for _, s.FeatureLevel = range []int{10, 11} {
-		_, err := SlotsOf(s).Next()
-		if strings.Contains(err.Error(), "clade upgrade finish") != (s.FeatureLevel == 10) {
-			t.Errorf("at feature level %d: %v", s.FeatureLevel, err)
-		}
-	}
 	c := statetest.New(t, membership.MaxFeatureLevel, 1, 1)
 	c.AddShelf(100)
 	c.State.Shelves.Further[0].Retired = true

@@ -109,9 +109,6 @@ func sweepNotices(s *Status) {
 		case x == nil:
 		case x.State == shrinkBlocked:
 			do := "it tries again after a repair, and at least every hour; " + check
-			if !membership.CapMoveRecords.At(s.FeatureLevel) {
-				do = "upgrade all nodes, then run: clade upgrade finish"
-			}
 			s.notice(key+"-shrink-blocked", do, "volume %s (%s) %s", v.Address, v.Name, x.Text())
 		case x.slow && slices.ContainsFunc(s.Volumes, x.tooLateFor):
 			s.notice(key+"-shrink-late", "add disks (clade disk add), or free other space (clade df)",

@@ -15,7 +15,7 @@ import (
 const jumboFreshNs = second
 
 func (p *port) triesJumbo(s *membership.State) bool {
-	return s.SectorCount < membership.JumboSectors && s.Has(membership.CapJumboFrames) &&
+	return s.SectorCount < membership.JumboSectors &&
 		p.frameBytes-aoe.EthernetBytes >= aoe.MTUFor(membership.JumboSectors)
 }
 

@@ -272,9 +272,7 @@ func (m *Manager) attachDisk(ctx context.Context, path string, q *AddRequest, ot
 			return
 		}
 		out.UUID, out.CapacityMiB = uuid.UUID(row.UUID).String(), row.CapacityMiB
-		if s.Has(membership.CapAttachLabels) {
-			c.Label = membership.DiskLabel(path)
-		}
+		c.Label = membership.DiskLabel(path)
 		c.Gen, mine = row.AttachGen, row.Node == m.opt.ID.Node && row.State != membership.DiskDetached
 	}); ierr != nil { // the core may still write the other results
 		return diskformat.Added{Path: path, Disk: uint32(d)}, ierr

@@ -17,7 +17,6 @@ import (
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // rehearse opens a repository, and tests it from this machine.
@@ -50,15 +49,11 @@ func (rc repositoryClient) register(cmd *cobra.Command, spec api.BackupRepositor
 	if err != nil {
 		return nil, err
 	}
-	status, err := rc.node.Status(ctx)
-	if err != nil {
+	id, err := opened.ID(ctx)
+	if err != nil && !config.ReadOnly { // a reader can do without the marker
 		return nil, err
 	}
-	if id, err := opened.ID(ctx); err != nil && !config.ReadOnly { // a reader can do without the marker
-		return nil, err
-	} else if membership.CapBackupCare.At(status.FeatureLevel) {
-		spec.Settings.ID = &id
-	}
+	spec.Settings.ID = &id
 	r, err := ask(rc.node, func(c *client.Client) (*api.BackupRepository, error) {
 		return c.Backups().AddRepository(ctx, spec)
 	})
@@ -83,7 +78,7 @@ func (rc repositoryClient) awaitChecks(cmd *cobra.Command, name string) ([]api.B
 	const beginWait = 3 * time.Second // agents poll every second, but a node may have none
 	ctx := cmd.Context()
 	status, err := rc.node.Status(ctx)
-	if err != nil || !membership.CapBackupCare.At(status.FeatureLevel) {
+	if err != nil {
 		return nil, err
 	}
 	own, err := rc.node.backups().agents(ctx)
@@ -155,12 +150,8 @@ this node now finds at its location, and replaces a lost clade-repository object
 
 // requestChecks gives the repository a new version, which every agent then checks.
 func (rc repositoryClient) requestChecks(ctx context.Context, name string, adopt bool) error {
-	status, err := rc.node.current(ctx)
-	if err != nil {
+	if _, err := rc.node.current(ctx); err != nil {
 		return err
-	} else if !membership.CapBackupCare.At(status.FeatureLevel) {
-		return refusal.Refuse(refusal.NeedsUpgrade, "Upgrade all nodes, then run: clade upgrade finish",
-			"agents test repositories only after the upgrade is finished")
 	}
 	var change api.BackupRepositoryUpdate
 	if adopt {

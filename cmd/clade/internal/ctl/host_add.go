@@ -16,7 +16,6 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 const hostAddHelp = `Register a host, so that volumes can be attached to it. Give --mac, --nqn or both.
@@ -242,7 +241,7 @@ func (f *hostFlags) newKeyEffect(s currentStatus, old *report.HostStatus) string
 	switch {
 	case f.login.Revoke:
 		return "It gets a new key, and connections with an old key end."
-	case membership.CapOldKeys.At(s.FeatureLevel) && old.Auth == api.AuthKey:
+	case old.Auth == api.AuthKey:
 		return "It gets a new key. The old key stays valid for the volumes that are attached now."
 	}
 	return "It gets a new key, and paths with the old key cannot reconnect."

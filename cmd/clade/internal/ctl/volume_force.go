@@ -132,7 +132,7 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 			}
 			p := planForce(s, v)
 			rewound := planForce(s, v)
-			switch err := r.planRewind(cmd.Context(), s, rewound); {
+			switch err := r.planRewind(cmd.Context(), rewound); {
 			case !flags.oldData:
 				p.CouldRewind = len(rewound.Rewind) > 0
 				p.Restored = rewound.Restored
@@ -150,7 +150,7 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 			p.date(r.redundancyEvents(cmd.Context()))
 			c := &membership.Force{Vol: v.ID, Epoch: p.Epoch, Ver: p.Ver, Gone: p.Gone, OldData: flags.oldData,
 				Rewind: p.Rewind}
-			if flags.dryRun && membership.CapDryRun.At(s.FeatureLevel) {
+			if flags.dryRun {
 				if _, err := env.node.plan(cmd.Context(), c); err != nil {
 					return err
 				}
@@ -190,8 +190,6 @@ func volumeForceCommand(env *commandEnv) *cobra.Command {
 func mayForce(s *report.LocalStatus, v *report.VolumeStatus, oldData bool) error {
 	f := v.Forcing
 	switch {
-	case !membership.CapRecovery.At(s.FeatureLevel):
-		return refusal.Fail(refusal.Refused, "See what is missing: clade upgrade status", "volumes can be forced only when the cluster's upgrade is finished")
 	case f == nil:
 		return refusal.Fail(refusal.Refused, "", "volume %s is served, so it need not be forced", named(v))
 	case f.Resyncing:

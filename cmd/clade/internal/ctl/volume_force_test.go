@@ -26,15 +26,12 @@ func TestAForcePlanPromisesNothingThatOnlyDisksKnow(t *testing.T) {
 }
 
 func TestAVolumeWithAPoolUsesOldDataOnlyByARewind(t *testing.T) {
-	s := &report.LocalStatus{Status: &report.Status{FeatureLevel: int(membership.CapRewind) - 1}}
+	s := &report.LocalStatus{Status: &report.Status{}}
 	v := &report.VolumeStatus{Space: &report.VolumeSpace{},
 		Forcing: &membership.Forcing{Behind: raid.DiskSet{1}, DoubtBytes: 1 << 20}}
 	p := planForce(s, v)
-	if err := (rescue{volume: v}).planRewind(t.Context(), s, p); err != nil {
-		t.Fatal(err)
-	}
-	if err := p.mayUseOldData(v); err == nil || !strings.Contains(err.Error(), "upgrade") {
-		t.Errorf("before the upgrade is finished: %v", err)
+	if err := p.mayUseOldData(v); err == nil {
+		t.Errorf("without a rewind: %v", err)
 	}
 	p.Rewind = p.Behind
 	if err := p.mayUseOldData(v); err != nil {

@@ -8,7 +8,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/report"
-	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -16,10 +15,6 @@ import (
 func volumeRenameCommand(env *commandEnv) *cobra.Command {
 	var force bool
 	rename := func(cmd *cobra.Command, args []string, s *report.LocalStatus, v *report.VolumeStatus) (err error) {
-		if !membership.CapRename.At(s.FeatureLevel) {
-			return refusal.Fail(refusal.Refused, "When all nodes run the new release: clade upgrade finish",
-				"volumes can be renamed only after the upgrade of the cluster is finished")
-		}
 		previous := v.Name
 		change := api.VolumeUpdate{Name: args[1], Force: force}
 		if err = env.node.volumes().update(cmd.Context(), v, change); err == nil {

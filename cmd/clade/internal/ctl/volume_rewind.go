@@ -11,7 +11,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
-	"clade/membership"
 )
 
 // survey asks the disks of the volume what they hold.
@@ -23,12 +22,10 @@ func (r rescue) survey(ctx context.Context) (*wire.RewindPlan, error) {
 }
 
 // planRewind asks the disks of a volume whether their old data is one consistent state.
-func (r rescue) planRewind(ctx context.Context, s *report.LocalStatus, p *forcePlan) error {
+func (r rescue) planRewind(ctx context.Context, p *forcePlan) error {
 	v := r.volume
 	switch {
 	case p.DoubtBytes == 0 || len(p.Behind) == 0:
-	case !membership.CapRewind.At(s.FeatureLevel):
-		p.NoRewind = "the cluster's upgrade is not finished (clade upgrade status)"
 	case p.Unsure:
 		p.NoRewind = "it has not been served since the cluster was recovered"
 	default:

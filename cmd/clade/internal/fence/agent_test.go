@@ -3,17 +3,15 @@ package fence
 import (
 	"strings"
 	"testing"
-
-	"clade/membership"
 )
 
 const allOn = `a on -n a => 0 Success: ON
 	b on -n b => 0
 	c on -n c => 0`
 
-// stories name the back ends that they hold for. "older" is via=reservation at feature level 14.
+// stories name the back ends that they hold for.
 var stories = []struct{ name, backends, text string }{
-	{"a fenced host stays out until it reboots", "api reservation older", allOn + `
+	{"a fenced host stays out until it reboots", "api reservation", allOn + `
 		b on -n b => 0
 		b check => 0
 		b monitor => 0
@@ -34,14 +32,14 @@ var stories = []struct{ name, backends, text string }{
 		b on -n b => 0
 		b check => 0
 		writers abc`},
-	{"a partial fence", "api reservation older", allOn + `
+	{"a partial fence", "api reservation", allOn + `
 		a off -n b --volumes v2 => 0
 		a status -n b => 0 Status: ON
 		b check => 2
 		b on -n b => 1 restart it
 		a off -n b => 0
 		writers ac`},
-	{"wrong options", "api reservation older", allOn + `
+	{"wrong options", "api reservation", allOn + `
 		a off -n a => 1 does not fence itself
 		a off -n b.example,c => 1 one host at a time
 		a monitor --volumes v3 => 1
@@ -72,7 +70,7 @@ var stories = []struct{ name, backends, text string }{
 		b monitor => 1
 		a status -n b => 2
 		a off -n b => 0`},
-	{"a fenced host resets although it has mounted nothing", "api reservation older", allOn + `
+	{"a fenced host resets although it has mounted nothing", "api reservation", allOn + `
 		unmount
 		a off -n b => 0
 		b check => 2`},
@@ -166,7 +164,7 @@ var stories = []struct{ name, backends, text string }{
 		b on -n b --self other => 1 restart it
 		b off -n a --self other => 1
 		writers ac`},
-	{"a machine registers only itself", "reservation older", `
+	{"a machine registers only itself", "reservation", `
 		a list => 1 pcmk_host_list
 		a on -n b => 1 only unfence itself
 		a on -n A.example => 0
@@ -208,28 +206,13 @@ var stories = []struct{ name, backends, text string }{
 		a off -n b => 0
 		a off -n c => 0
 		writers a`},
-	{"a foreign key", "older", `
-		a on -n a => 0 warning
-		foreign-key c
-		a off -n c => 1 another program`},
-	{"a fence before the upgrade", "older", allOn + `
-		a off -n b => 0 warning
-		upgrade
-		b on -n b => 1 restart it
-		b off -n a => 1
-		a off -n c => 0
-		writers a`},
 }
 
 func TestAgent(t *testing.T) {
 	for _, story := range stories {
 		for via := range strings.FieldsSeq(story.backends) {
 			t.Run(story.name+"/"+via, func(t *testing.T) {
-				level := membership.MaxFeatureLevel
-				if via == "older" {
-					via, level = viaReservation, int(membership.CapReservations)
-				}
-				newSite(t, via, level).play(story.text)
+				newSite(t, via).play(story.text)
 			})
 		}
 	}

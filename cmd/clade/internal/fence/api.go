@@ -297,9 +297,6 @@ func (a *apiBackend) ready(ctx context.Context) error {
 		if len(a.volumes) == 0 {
 			return errNoVolume
 		}
-		if err := membership.FitsLevel(&membership.VolumeDetach{}, s.FeatureLevel); err != nil {
-			return err
-		}
 		volumes, err := a.find(s)
 		for _, v := range volumes {
 			if v.renamed {

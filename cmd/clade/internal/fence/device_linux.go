@@ -16,7 +16,7 @@ import (
 )
 
 // device is the path of an NVMe block device. It uses passthrough commands, because the generic
-// reservation ioctls of older kernels cannot read the keys.
+// reservation ioctls cannot send Clade's vendor-specific commands.
 type device string
 
 // openDevice returns a block device and the NGUID of its volume.
@@ -33,15 +33,6 @@ func openDevice(path string) (namespace, string, error) {
 
 func (d device) reserve(q membership.ReservationRequest) error {
 	return d.execute(nvme.NewReservation(q))
-}
-
-func (d device) report() (membership.Reservation, error) {
-	c, _ := nvme.NewReservation(membership.ReservationRequest{Action: membership.ReservationReport})
-	data := make([]byte, c.DataBytes())
-	if err := d.execute(c, data); err != nil {
-		return membership.Reservation{}, err
-	}
-	return nvme.ParseReservationReport(data)
 }
 
 func (d device) hosts() (*nvme.FenceReport, error) {

@@ -110,11 +110,11 @@ func (o *options) run(ctx context.Context, out, errOut io.Writer) error {
 	defer cancel()
 	switch o.action {
 	case actionCheck:
-		return records(o.stateDir).check(ctx, out, errOut)
+		return records(o.stateDir).check(ctx, out)
 	case actionList:
 		return o.cluster.list(ctx, o.volumes(), out)
 	}
-	b, err := o.backend(ctx, errOut)
+	b, err := o.backend(ctx)
 	if err != nil {
 		return err
 	}
@@ -132,9 +132,9 @@ func (o *options) run(ctx context.Context, out, errOut io.Writer) error {
 	return fmt.Errorf("action %q is not implemented", o.action)
 }
 
-func (o *options) backend(ctx context.Context, errOut io.Writer) (backend, error) {
+func (o *options) backend(ctx context.Context) (backend, error) {
 	if o.via == viaReservation {
-		return newReservationBackend(ctx, o, errOut)
+		return newReservationBackend(ctx, o)
 	}
 	return newAPIBackend(o)
 }

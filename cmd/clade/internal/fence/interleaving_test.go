@@ -101,37 +101,12 @@ func explore(seeds uint64, build func() fencing) error {
 	return nil
 }
 
-func TestStandardReservationsReadmitNoFencedHost(t *testing.T) {
-	err := explore(300, func() fencing {
-		s := newSite(t, viaReservation, int(membership.CapReservations))
-		agent := func(h *contender) *registrant {
-			return &registrant{namespace: connection{s, 1, h.name, h.lost}, host: h.name, unfenced: h.joined}
-		}
-		return fencing{
-			on: func(h *contender) bool {
-				if err := agent(h).unfence(t.Context()); err != nil {
-					t.Errorf("after a boot: %v", err)
-				}
-				return true
-			},
-			off: func(h, victim *contender) bool {
-				agent(h).unfence(t.Context()) // Pacemaker also unfences hosts that have not restarted
-				return agent(h).fence(t.Context(), victim.name) == nil
-			},
-			mayWrite: func(h *contender) bool { return s.State.Volume(1).Access.Reservation.MayWrite(h.name) },
-		}
-	})
-	if err != nil {
-		t.Error(err)
-	}
-}
-
 func TestReservationsReadmitNoFencedHost(t *testing.T) {
 	err := explore(300, func() fencing {
-		s := newSite(t, viaReservation, membership.MaxFeatureLevel)
+		s := newSite(t, viaReservation)
 		open := func(h *contender) *reservedVolume {
 			v := &reservedVolume{}
-			v.registrant = registrant{namespace: connection{s, 1, h.name, h.lost}, host: h.name, unfenced: h.joined}
+			v.namespace, v.host, v.unfenced = connection{s, 1, h.name, h.lost}, h.name, h.joined
 			v.refresh(t.Context())
 			return v
 		}

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"path/filepath"
 	"slices"
@@ -40,14 +39,14 @@ var (
 
 // newReservationBackend sorts the volumes in the same order on all hosts, so that two hosts that
 // fence each other meet at the first one.
-func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (backend, error) {
+func newReservationBackend(ctx context.Context, o *options) (backend, error) {
 	kept, err := readRecords[registration](records(o.stateDir), registrationSuffix)
 	if err != nil {
 		return nil, err
 	}
 	b := &reservationBackend{self: o.self, records: records(o.stateDir), kept: kept}
 	for _, name := range list(o.volumeList) {
-		v, err := b.open(ctx, o, name, errOut)
+		v, err := b.open(ctx, o, name)
 		if err != nil {
 			return nil, err
 		}
@@ -57,7 +56,7 @@ func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (b
 	if o.resetVolume == "" {
 		return b, nil
 	}
-	if b.resetVolume, err = b.open(ctx, o, o.resetVolume, errOut); err != nil {
+	if b.resetVolume, err = b.open(ctx, o, o.resetVolume); err != nil {
 		return nil, err
 	}
 	b.resetWait = time.Duration(o.resetWait) * time.Second
@@ -69,8 +68,7 @@ func newReservationBackend(ctx context.Context, o *options, errOut io.Writer) (b
 }
 
 // open finds a volume by its name or path. 'on' waits for the device, because it runs at boot.
-func (b *reservationBackend) open(ctx context.Context, o *options, path string, errOut io.Writer) (
-	*reservedVolume, error) {
+func (b *reservationBackend) open(ctx context.Context, o *options, path string) (*reservedVolume, error) {
 	if !filepath.IsAbs(path) {
 		path = "/dev/clade/" + path
 	}
@@ -81,8 +79,8 @@ func (b *reservationBackend) open(ctx context.Context, o *options, path string, 
 	if err != nil {
 		return nil, err
 	}
-	v := &reservedVolume{registrant: registrant{namespace: ns, host: o.self, pause: againAfter},
-		record: registration{Host: o.self, Device: path, NGUID: nguid}, records: b.records, errOut: errOut}
+	v := &reservedVolume{namespace: ns, host: o.self, pause: againAfter,
+		record: registration{Host: o.self, Device: path, NGUID: nguid}, records: b.records}
 	v.unfenced = slices.ContainsFunc(b.kept, func(x registration) bool { return x.NGUID == nguid })
 	v.pathUsed = slices.ContainsFunc(b.kept, func(x registration) bool { return x.Device == path })
 	return v, nil
@@ -116,12 +114,8 @@ func (b *reservationBackend) each(do func(*reservedVolume) error) error {
 // a replaced machine.
 func (b *reservationBackend) resolve(host string) ([]string, error) {
 	var byKey, byName []string
-	attached, complete := false, true
+	attached := false
 	for _, v := range b.volumes {
-		if v.last == nil {
-			complete = false
-			continue
-		}
 		for _, h := range v.last.Hosts {
 			if h.Key == keyOf(host) {
 				byKey = append(byKey, h.Name)
@@ -138,7 +132,7 @@ func (b *reservationBackend) resolve(host string) ([]string, error) {
 		return append(byKey, host), nil
 	case len(byName) > 1:
 		return nil, fmt.Errorf("%q may be host %s or host %s: give its whole name", host, byName[0], byName[1])
-	case len(byKey)+len(byName) == 0 && complete:
+	case len(byKey)+len(byName) == 0:
 		return nil, fmt.Errorf("there is no host %q on these volumes; see: %s",
 			host, showCommand(b.volumes[0].last))
 	}
@@ -159,17 +153,9 @@ func (b *reservationBackend) inspect(ctx context.Context, host string) (all []ev
 	}
 	err = b.each(func(v *reservedVolume) error {
 		e := evidence{volume: v.record.Device, isSelf: isSelf, used: isSelf && v.unfenced}
-		switch {
-		case v.last == nil:
-			r, err := v.read(ctx)
-			if err != nil {
-				return err
-			}
-			e.mayWrite = !isFenced(r, host)
-			e.fenced = e.used && !e.mayWrite
-		case isSelf:
+		if isSelf {
 			e.mayWrite, e.fenced = v.mayWrite(v.last.Self), v.selfIsFenced()
-		default:
+		} else {
 			e.mayWrite, e.isSelf = slices.ContainsFunc(names, v.mayWrite), slices.Contains(names, v.last.Self)
 		}
 		all = append(all, e)
@@ -181,11 +167,7 @@ func (b *reservationBackend) inspect(ctx context.Context, host string) (all []ev
 func (b *reservationBackend) admit(ctx context.Context, _ string) error {
 	err := b.each(func(v *reservedVolume) error {
 		err := v.records.create() // a host without a record must not be admitted
-		switch {
-		case err != nil:
-		case v.last == nil:
-			err = v.unfence(ctx)
-		default:
+		if err == nil {
 			err = v.join(ctx, !v.unfenced)
 		}
 		if err != nil {
@@ -235,16 +217,9 @@ func (b *reservationBackend) exclude(ctx context.Context, host string) error {
 }
 
 // ready also fails for a host that has lost its key, because another host may exclude it.
-func (b *reservationBackend) ready(ctx context.Context) error {
+func (b *reservationBackend) ready(context.Context) error {
 	return b.each(func(v *reservedVolume) error {
 		expected := v.unfenced || v.pathUsed
-		if v.last == nil {
-			r, err := v.read(ctx)
-			if err == nil && expected && !isRegistered(r, v.host) {
-				return v.errUnregistered()
-			}
-			return err
-		}
 		if expected && !v.own().Registered {
 			return errors.New("this machine is not registered any more, as after a cleared reservation or a " +
 				"switchover: run the action on here")
@@ -268,7 +243,6 @@ func (b *reservationBackend) unlisted(context.Context) (shared []string) {
 // not after the next report.
 type namespace interface {
 	reserve(membership.ReservationRequest) error
-	report() (membership.Reservation, error)
 	hosts() (*nvme.FenceReport, error)
 	use() deviceUse
 }

@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"clade/cluster/poll"
-	"clade/membership"
 )
 
 func TestKeysNeverChange(t *testing.T) {
@@ -34,7 +33,7 @@ func TestAHostKeepsItsOtherVolumesWhileItResets(t *testing.T) {
 		"--reset-volume v2":              {"v1"},
 		"--reset-volume v2 --volumes v1": {"v1"},
 	} {
-		s := newSite(t, viaReservation, membership.MaxFeatureLevel)
+		s := newSite(t, viaReservation)
 		var writable []string
 		awaitReset = func(ctx context.Context, wait time.Duration) bool {
 			if deadline, _ := ctx.Deadline(); wait != time.Hour || time.Until(deadline) < wait {
@@ -57,7 +56,7 @@ func TestAHostKeepsItsOtherVolumesWhileItResets(t *testing.T) {
 func TestAnInterruptedWaitIsNoFence(t *testing.T) {
 	defer func() { awaitReset = poll.Sleep }()
 	awaitReset = func(context.Context, time.Duration) bool { return false }
-	newSite(t, viaReservation, membership.MaxFeatureLevel).play(allOn + `
+	newSite(t, viaReservation).play(allOn + `
 		a off -n b --reset-volume v2 => 1 cannot wait
 		writers abc
 		b check => 2 has to restart
@@ -72,7 +71,7 @@ func TestAHostRestartsWithinTheWaitForItsReset(t *testing.T) {
 		"and fences first":    {"b on -n b => 0\nb off -n a --volumes v2 => 0", "1 cannot fence\nb check => 0"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newSite(t, viaReservation, membership.MaxFeatureLevel)
+			s := newSite(t, viaReservation)
 			awaitReset = func(context.Context, time.Duration) bool {
 				s.play(c.meanwhile) // every story begins with freshly booted hosts
 				return true

@@ -2,11 +2,14 @@ package fence
 
 import (
 	"context"
+	"crypto/sha256"
+	"encoding/binary"
 	"errors"
 	"fmt"
-	"io"
 	"io/fs"
 	"slices"
+	"strings"
+	"time"
 
 	"clade/cluster/core/nvme"
 	"clade/cluster/poll"
@@ -14,22 +17,26 @@ import (
 	"clade/membership"
 )
 
-// reservedVolume is a connected volume. It uses Clade's vendor-specific commands, and leaves older
-// clusters to its registrant.
+// keyOf derives a host's key from its short name. It must never change, because hosts that run
+// different releases have to find each other's keys.
+func keyOf(host string) uint64 {
+	short, _, _ := strings.Cut(strings.ToLower(host), ".")
+	sum := sha256.Sum256([]byte(short))
+	return membership.FenceKeyPrefix<<48 | binary.BigEndian.Uint64(sum[:])>>16
+}
+
+// reservedVolume is a connected volume. It uses Clade's vendor-specific commands.
 type reservedVolume struct {
-	registrant
-	last *nvme.FenceReport // nil: the cluster is too old
+	namespace
+	host     string
+	unfenced bool              // 'on' has succeeded since the boot, so the host may have cached data
+	pause    time.Duration     // before a retry
+	last     *nvme.FenceReport // nil before the first refresh
 
 	record   registration
 	records  records
 	pathUsed bool // 'on' has succeeded for this path since the boot, perhaps at another site
-
-	errOut io.Writer
-	warned bool
 }
-
-const olderNodesWarning = "warning: %s: until the cluster's upgrade is finished, a mistyped host name or a " +
-	"cleared key counts as fenced; see: clade upgrade status\n"
 
 // refresh reads the report. Linux does not retry the command after a failover.
 func (v *reservedVolume) refresh(ctx context.Context) error {
@@ -39,12 +46,8 @@ func (v *reservedVolume) refresh(ctx context.Context) error {
 		case err == nil:
 			v.last = r
 			return checkUsable(r)
-		case errors.Is(err, nvme.InvalidOpcode) && v.last == nil:
-			if !v.warned {
-				fmt.Fprintf(v.errOut, olderNodesWarning, v.record.Device)
-			}
-			v.warned = true
-			return nil
+		case errors.Is(err, nvme.InvalidOpcode):
+			return errors.New("the volume is not served by Clade 0.15 or later, or its upgrade is not finished")
 		case errors.Is(err, nvme.HostDetached):
 			return errors.New("this machine was detached from the volume: attach and connect it again")
 		case errors.Is(err, nvme.AccessDenied):
@@ -82,7 +85,7 @@ func (v *reservedVolume) mayWrite(host string) bool {
 	return h != nil && !h.Detached && (h.Registered || !v.isReserved())
 }
 
-// selfIsFenced includes a key that has vanished without a trace, as by a fence before the upgrade.
+// selfIsFenced includes a key that has vanished without a trace, as by a standard preemption.
 // That is enough to keep this machine out, but not to reset it.
 func (v *reservedVolume) selfIsFenced() bool {
 	own := v.own()
@@ -125,9 +128,6 @@ func (v *reservedVolume) join(ctx context.Context, endFence bool) error {
 
 // exclude fences a host, which Clade knows by the names.
 func (v *reservedVolume) exclude(ctx context.Context, host string, names []string) error {
-	if v.last == nil {
-		return v.fence(ctx, host)
-	}
 	if !v.hasJoined() && !v.selfIsFenced() { // as after a cleared reservation, or a switchover
 		if err := v.join(ctx, false); err != nil {
 			return err
@@ -146,7 +146,8 @@ func (v *reservedVolume) fenceHosts(ctx context.Context, names []string) error {
 		victim := find(v.last.Hosts, func(h nvme.FenceHost) bool { return !h.Fenced && slices.Contains(names, h.Name) })
 		switch {
 		case !v.hasJoined():
-			return v.errUnregistered()
+			return fmt.Errorf("this machine, %s, is not registered, so it cannot fence: it needs the action on, "+
+				"after a restart if it was fenced", v.host)
 		case victim == nil:
 			return nil
 		}
@@ -188,11 +189,6 @@ func (x *registration) losses(context.Context) ([]loss, error) {
 	l := loss{host: x.Host, volume: x.Device, retired: x.Retired, use: ns.use}
 	r, err := ns.hosts()
 	switch {
-	case errors.Is(err, nvme.InvalidOpcode):
-		if keys, err := ns.report(); err != nil || !isFenced(&keys, x.Host) {
-			return nil, err
-		}
-		l.fenced, l.warning = true, fmt.Sprintf(olderNodesWarning, x.Device)
 	case errors.Is(err, nvme.HostDetached):
 	case err == nil && r.Host(r.Self).Fenced:
 		l.fenced = true

@@ -26,8 +26,8 @@ type site struct {
 	refused raid.VolumeID // its attachments fail
 }
 
-func newSite(t *testing.T, via string, level int) *site {
-	s := &site{Cluster: statetest.New(t, level, 3, 1), via: via}
+func newSite(t *testing.T, via string) *site {
+	s := &site{Cluster: statetest.New(t, membership.MaxFeatureLevel, 3, 1), via: via}
 	for _, h := range contenders() {
 		add := &membership.HostAdd{Name: h.name, MACs: []aoe.MAC{h.mac}}
 		if via == viaReservation {
@@ -72,17 +72,8 @@ func (c connection) reserve(q membership.ReservationRequest) error {
 	return nil
 }
 
-func (c connection) report() (membership.Reservation, error) {
-	if r := c.state().Access.Reservation; !c.lost() {
-		return r, nil
-	}
-	return membership.Reservation{}, nvme.PathInaccessible
-}
-
 func (c connection) hosts() (*nvme.FenceReport, error) {
 	switch v := c.state(); {
-	case !c.site.State.Has(membership.CapFenceEvidence):
-		return nil, nvme.InvalidOpcode
 	case v.Access.Hosts.Named(c.host) == nil:
 		return nil, nvme.HostDetached
 	case c.lost():
@@ -179,8 +170,6 @@ func (s *site) event(what, args string) {
 			s.use = useIdle
 		case "disconnect":
 			s.use = useUnknown
-		case "upgrade":
-			s.State.FeatureLevel = membership.MaxFeatureLevel
 		default:
 			s.T.Fatalf("there is no event %q", what)
 		}

@@ -20,7 +20,6 @@ type loss struct {
 	fenced       bool // by another host, rather than detached by an administrator
 	retired      bool // a later 'on' no longer lists the volume
 	use          func() deviceUse
-	warning      string // what makes the evidence less certain
 }
 
 // deviceUse says what this host does with a volume's block device.
@@ -53,7 +52,7 @@ var deviceChecks sync.WaitGroup
 // check returns errOff if this host has to reset. A cluster that does not answer is another error,
 // because its outage must not reset all hosts. The records are checked concurrently, so that one
 // silent volume hides no fence.
-func (dir records) check(ctx context.Context, out, errOut io.Writer) error {
+func (dir records) check(ctx context.Context, out io.Writer) error {
 	all, err := dir.all()
 	type result struct {
 		reset *loss
@@ -69,7 +68,6 @@ func (dir records) check(ctx context.Context, out, errOut io.Writer) error {
 	for range all {
 		r := <-results
 		if l := r.reset; l != nil {
-			fmt.Fprint(errOut, l.warning)
 			fmt.Fprintf(out, "host %s was fenced from %s, and has to restart\n", l.host, l.volume)
 			return errOff
 		}
