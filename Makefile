@@ -55,7 +55,7 @@ GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(
 SLOW_PHASES := $(shell grep -o '^[a-z][^ ]*' .ci/slow-tests | sort -u)
 
 .DEFAULT_GOAL := help
-.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 openapi-client kubernetes image manifest lint packages release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-slowed bench-compare ci nightly clean
+.PHONY: help build install uninstall test check race race-build sim sim-hashes soak mutations fuzz model arm64 openapi-client kubernetes image manifest lint packages release demo lab torture year calm compose-up compose-demo compose-down bench bench-scale bench-sustained bench-commits bench-compare ci nightly clean
 .PHONY: help-all mutate $(SLOW_PHASES)
 
 # list-targets prints the targets whose comment begins with the group $1.
@@ -224,18 +224,9 @@ bench-commits: ## Benchmarks: compare clusters of REF=commit and this tree, or N
 	@$(MAKE) --no-print-directory $(call program-of,$(REF)) $(if $(NEW),$(CANDIDATE),build)
 	$(GO) run ./integration/bench compare --against $(call program-of,$(REF)) --clade $(CANDIDATE) $(ARGS)
 
-bench-slowed: build bin/clade-slowed-dca9ba3e ## Benchmarks: the gain of offloading, with slowed core loops (root; ARGS=)
-	$(GO) run ./integration/bench slowed --against $(lastword $^) $(ARGS)
-
-# build-commit builds the program of commit $* as $@, after running the command $1 in its source.
-build-commit = source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $* | tar -xC "$$source" && \
-	cd "$$source" && $1 && $(GO) build -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/clade
-
 bin/clade-at-%:
-	$(call build-commit,true)
-
-bin/clade-slowed-%: integration/lab/outside/slowdown.go integration/bench/slowed-%.patch
-	$(call build-commit,cp "$(CURDIR)/$<" $< && git apply "$(CURDIR)/$(lastword $^)")
+	source=$$(mktemp -d) && trap 'rm -rf "$$source"' EXIT && git archive $* | tar -xC "$$source" && \
+	cd "$$source" && $(GO) build -trimpath -buildvcs=false -o "$(CURDIR)/$@" ./cmd/clade
 
 bench-compare: ## Benchmarks: Go benchmarks against REF=commit (PKGS= BENCH= COUNT= BENCHTIME=)
 	@[ -n "$(REF)" ] || { echo "which commit? make bench-compare REF=HEAD~10"; exit 2; }

@@ -66,11 +66,8 @@ func (l volumes) poolViews(nowNs int64, s *membership.State, book *peerBook) (ou
 		if r != nil && r.Parts == len(c.Pool.Parts) {
 			view.PoolReport = *r
 		}
-		switch {
-		case c.ShrinkStage() != membership.ShrinkNone:
+		if c.ShrinkStage() != membership.ShrinkNone {
 			view.Offer = wire.Offer{Step: wire.ReclaimUnused}
-		case view.Offer.Step == wire.ReclaimCopy && !s.Has(membership.CapDiscardCopy):
-			view.Offer = wire.Offer{}
 		}
 		out = append(out, view)
 	}

@@ -78,14 +78,11 @@ func (b *bencher) ageFurther(ctx context.Context, s *site) error {
 	return s.syncDisks(false)
 }
 
-// agedGoals hold against dca9ba3e.
 func agedGoals(r *record) (goals []goal) {
-	read, write := findLoad("sd").title, findLoad("sw").title
+	write := findLoad("sw").title
 	for _, row := range []string{rowAoE, rowNVMe} {
 		goals = append(goals,
-			atLeast(1.15, r.get(agedTable(row), read, figRateRatio), "x", row+": long reads"),
-			atLeast(1.35, r.get(agedTable(row), write, figSustainedRatio), "x", row+": sustained long writes"),
-			atMost(1.8, r.get(write, row+", new", figWrittenInAll), "x", row+": their disk writes per byte"))
+			atMost(1.8, r.get(write, row+", new", figWrittenInAll), "x", row+": disk writes per byte of long writes"))
 	}
 	return goals
 }

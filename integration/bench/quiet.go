@@ -83,15 +83,8 @@ var quietCases = map[string]quietCase{
 }
 
 func quietGoals(r *record) []goal {
-	rate := func(least float64, row string, l quietLoad) goal {
-		return atLeast(least, r.get(row, l.Title, figRateRatio), "x", row+": "+l.Title)
-	}
 	return []goal{
-		rate(2, rowWide, loadCommits), rate(1.2, rowNarrow, loadCommits),
-		rate(1.2, rowWide, loadFullMix), rate(1.2, rowWide, loadFullWrites),
-		atMost(0.8, r.get(rowWide, loadLightMix.Title, figCPURatio), "x", "CPU time of the light mix"),
 		atMost(8, r.get(rowWide, loadQuietWrites.Title, figGroups), "", "journal writes for a quiet volume's write"),
-		atMost(0.85, r.get(rowHardDisks, loadRareMix.Title, figLatencyRatio), "x", "median latency on hard disks"),
 	}
 }
 

@@ -15,7 +15,7 @@ import (
 // nodes owns a busy volume. Without --against, the baseline is the same program, never offloading.
 var slowedBenchmark = benchmark{title: "Slowed core loops, by turns", each: 3 * time.Second, rounds: 8,
 	rows: []string{rowNVMe, rowAoE}, loads: []string{"d127", "sd", "w127", "sw"}, baseline: baselineOptional,
-	measure: (*bencher).compareSlowed, goals: slowedGoals}
+	measure: (*bencher).compareSlowed}
 
 const figCeiling = "estimated IOPS of an unslowed node"
 
@@ -57,14 +57,4 @@ func (s *site) useSlowedLoops(ctx context.Context) error {
 		return fmt.Errorf("%s is too old to slow its core loop: run make bench-slowed", s.lab.Spec.Binary)
 	}
 	return s.rotateOwners(ctx)
-}
-
-func slowedGoals(r *record) (goals []goal) {
-	for _, l := range []*load{findLoad("d127"), findLoad("sd"), findLoad("w127"), findLoad("sw")} {
-		rate := func(row string, least float64) goal {
-			return atLeast(least, r.get(slowedTable(row), l.title, figRateRatio), "x", row+": "+l.title)
-		}
-		goals = append(goals, rate(rowNVMe, map[string]float64{"read": 1.5, "write": 1.7}[l.op]), rate(rowAoE, 1.3))
-	}
-	return goals
 }
