@@ -96,7 +96,9 @@ networks:
 
 secrets:
   join:
-    file: ${CLADE_SECRET:-./example.secret}
+    # Only its directory protects it, because containers cannot read the private files of other users. To generate it:
+    #   mkdir -m 700 secret && head -c 32 /dev/urandom | base64 > secret/join
+    file: ${CLADE_SECRET:-./secret/join}
 
 volumes:
   n1:

@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -60,6 +61,9 @@ func projectDir() (string, error) {
 
 // runCompose runs a compose command in the project's directory, where .env is, and returns what it printed.
 func (l *containers) runCompose(ctx context.Context, args ...string) (string, error) {
+	if err := l.makeJoinSecret(); err != nil {
+		return "", err
+	}
 	all := append(append([]string{}, l.compose...), args...)
 	cmd := l.command(ctx, all[0], all[1:]...)
 	cmd.Dir = l.project
@@ -70,6 +74,16 @@ func (l *containers) runCompose(ctx context.Context, args ...string) (string, er
 		return out.String(), fmt.Errorf("%s: %w\n%s", strings.Join(all, " "), err, strings.TrimSpace(errOut.String()))
 	}
 	return out.String(), nil
+}
+
+// makeJoinSecret generates the file that docker-compose.yml describes, unless it exists.
+func (l *containers) makeJoinSecret() error {
+	path := filepath.Join(l.project, "secret", "join")
+	if _, err := os.Stat(path); err == nil {
+		return nil
+	}
+	return errors.Join(os.MkdirAll(filepath.Dir(path), 0o700),
+		os.WriteFile(path, []byte(rand.Text()+rand.Text()+"\n"), 0o644))
 }
 
 // stage is the stage of the Dockerfile to build: here bin/clade is at hand.
