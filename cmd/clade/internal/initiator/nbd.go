@@ -50,19 +50,18 @@ read-only. To mount one, its file system has to replay its journal: --scratch ke
 all writes in a temporary file (in TMPDIR), which is gone when the server ends.
 
 NBD has no password: every user who can open the socket or reach the port can read
-and write the volume. The socket is open to its owner and, with --group, to a group.`,
+and write the volume. By default, the command listens on a Unix socket that is
+open only to its own user.`,
 		Example: `  clade initiator nbd -i eth1 e7.1 --socket /run/clade/e7.1.sock
   qemu-system-x86_64 -drive file=nbd+unix:///e7.1?socket=/run/clade/e7.1.sock,format=raw
-  clade initiator nbd -i eth1 e7.1 --read-only      # on localhost, port 10809
-  nbdcopy nbd://localhost/e7.1 backup.img
   clade initiator nbd -i eth1 e7.8 --scratch --socket /run/e7.8.sock`,
 		Args: oneOf(cli.Args(cobra.ArbitraryArgs), "socket", "listen"),
 		RunE: func(cmd *cobra.Command, args []string) error { return o.serveNBD(cmd, n, args) },
 	}
 	f := cmd.Flags()
-	f.StringVar(&n.socket, "socket", "", "listen on this Unix socket")
+	f.StringVar(&n.socket, "socket", "", "listen on this Unix socket (default: one in a temporary directory)")
 	f.StringVar(&n.group, "group", "", "with --socket: members of this group may use it, too (libvirt's QEMU: kvm or libvirt-qemu)")
-	f.StringVar(&n.listen, "listen", "localhost:"+nbdPort, "listen on HOST:PORT; without a host, on localhost alone")
+	f.StringVar(&n.listen, "listen", "", "listen on HOST:PORT instead, open to every user who can reach it")
 	f.BoolVar(&n.readOnly, "read-only", false, "refuse writes")
 	f.BoolVar(&n.scratch, "scratch", false, "keep writes in a temporary file, and leave the volume as it is")
 	f.DurationVar(&n.timeout, "timeout", 0, "fail a request that has no answer for this long (default: wait until the volume is back)")
@@ -123,6 +122,14 @@ func (o *Options) serveNBD(cmd *cobra.Command, n *nbdOptions, args []string) err
 			e.Memory = n.socket + "." + e.Name
 		}
 		server.Exports = append(server.Exports, e)
+	}
+	if n.socket == "" && n.listen == "" {
+		dir, err := os.MkdirTemp("", "clade-nbd-")
+		if err != nil {
+			return refusal.Fail(refusal.Failed, "Name a socket with --socket.", "%w", err)
+		}
+		defer os.RemoveAll(dir) //nolint:errcheck // it is temporary
+		n.socket = filepath.Join(dir, "socket")
 	}
 	l, uri, err := n.open()
 	if err != nil {

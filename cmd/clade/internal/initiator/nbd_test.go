@@ -125,6 +125,14 @@ func TestNBDClients(t *testing.T) {
 	}
 }
 
+func TestNBDIsPrivateByDefault(t *testing.T) {
+	b := newInitiatorBench(t)
+	_, socket, _ := strings.Cut(strings.TrimSpace(b.serveNBD("e7.1")), "nbd+unix:///e7.1?socket=")
+	if info, err := os.Stat(socket); err != nil || info.Mode().Perm()&0o077 != 0 {
+		t.Errorf("the socket %q: %v, %v", socket, info, err)
+	}
+}
+
 func TestNBDWrongUsage(t *testing.T) {
 	b := newInitiatorBench(t)
 	file := filepath.Join(t.TempDir(), "file")
