@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"fmt"
 	"os"
 	"os/exec"
 	"strings"
@@ -20,7 +21,7 @@ func TestImport(t *testing.T) {
 	raw, qcow2 := n.work+"/disk.img", n.work+"/disk.qcow2"
 	check(os.WriteFile(raw, image, 0o600))
 	check(exec.Command(qemuImg, "convert", "-O", "qcow2", raw, qcow2).Run())
-	for _, args := range []string{raw, qcow2 + " a", "- b", "- c --size 8MiB"} {
+	for _, args := range []string{raw, qcow2 + " a", "- b", fmt.Sprint("- c --size ", len(image))} {
 		n.ok(image, "volume import "+args)
 	}
 	for _, name := range []string{"disk", "a", "b", "c"} {
@@ -43,6 +44,7 @@ func TestImport(t *testing.T) {
 		raw + " a --if-not-exists": "another origin",
 		raw + " bad --size 1MiB":   "less than",
 		"- bad --size 2MiB":        "larger than --size",
+		"- bad --size 16MiB":       "it ended after",
 		qcow2 + " bad":             "truncated",
 		n.work + " bad":            "directory",
 		n.work + "/page.qcow2 bad": "HTML page",

@@ -51,17 +51,17 @@ func volumeImportCommand(env *commandEnv) *cobra.Command {
 The data goes through the admin API, so no host or attachment is needed. Holes and zeros
 are neither sent nor stored.
 
-A source is refused if it is mounted, if QEMU has it open for writing, or if it is
-damaged or incomplete. Other image formats, compressed files and qcow2 images with a
-backing file are refused with the command that converts them. --raw copies a file byte
-for byte, whatever its name and contents suggest.
+A source is refused if it is mounted, open for writing in QEMU, damaged, incomplete, or
+partitioned for 4 KiB sectors. Other image formats, compressed files and qcow2 images
+with a backing file are refused with the command that converts them. --raw copies a file
+byte for byte, whatever its name and contents suggest.
 
 Hosts cannot use the volume until the import is complete. If the import fails, the volume
 is deleted. If the command was killed, repeat it with the same file to start over.
 
 A pipe is first copied to a temporary file in TMPDIR or /var/tmp, unless it holds a raw
-image and you give --size. --if-not-exists recognizes a file by its size, modification
-time and first 2 MiB.`,
+image and you give its --size. --if-not-exists recognizes a file by its size,
+modification time and first 2 MiB.`,
 		Example: `  clade volume import debian.qcow2 base
   clade volume import /dev/vg0/db db --size 200GiB --attach web1
   xz -dc disk.img.xz | clade volume import - vm1 --size 20GiB`,
@@ -206,15 +206,18 @@ func (x *importer) fill(cmd *cobra.Command, v *api.Volume, image *diskimage.Imag
 	env := x.env
 	ctx, stop := cli.Interruptible(cmd.Context())
 	defer stop()
-	sizeUnknown := image.Size == 0
 	if err := x.send(ctx, cmd.ErrOrStderr(), v, image); err != nil {
 		if ctx.Err() != nil {
 			err = errors.New("interrupted")
 		}
 		return x.failure(err, importOutcome(v, env.node.volumes().discardCopy(context.WithoutCancel(ctx), v)))
 	}
-	if sizeUnknown && uint64(image.Size)+raid.BlockBytes <= v.SizeBytes {
-		warn(cmd, fmt.Sprintf("%s ended after %d bytes; the rest of the volume is zeros", x.from, image.Size))
+	if padding := v.SizeBytes - uint64(image.Size); padding > 0 {
+		text := fmt.Sprintf("note: the image has %d bytes, and is padded with %d bytes of zeros", image.Size, padding)
+		if image.HasGPT() {
+			text += ". To move its backup GPT to the new end, run on a host: sfdisk --relocate gpt-bak-std DEVICE"
+		}
+		fmt.Fprintln(cmd.ErrOrStderr(), cli.Wrap(text, "  ", cli.Columns))
 	}
 	// The snapshot would keep the space of everything that hosts overwrite.
 	created := &report.VolumeStatus{ID: raid.VolumeID(v.ID), Name: v.Name, Address: v.Address}
@@ -275,6 +278,7 @@ func streamImage(w io.Writer, image *diskimage.Image, sizeBytes uint64, progress
 	if err != nil {
 		return err
 	}
+	piped := image.Size == 0
 	err = image.Walk(func(offset int64, data []byte) error {
 		end := offset + int64(len(data))
 		if uint64(end) > sizeBytes {
@@ -286,6 +290,11 @@ func streamImage(w io.Writer, image *diskimage.Image, sizeBytes uint64, progress
 	})
 	if err != nil {
 		return err
+	}
+	if piped && uint64(image.Size)+raid.BlockBytes <= sizeBytes && !image.Described() {
+		return refusal.Fail(refusal.Failed,
+			"Check the command that produced it. If the image is complete, omit --size, and grow the volume later.",
+			"it ended after %d of the %d bytes of --size", image.Size, sizeBytes)
 	}
 	return cmp.Or(stream.Close(), buffered.Flush())
 }

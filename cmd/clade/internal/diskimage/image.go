@@ -12,6 +12,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"strings"
 
 	"github.com/google/uuid"
 
@@ -46,7 +47,7 @@ type Image struct {
 	ID [16]byte
 
 	opt      Options
-	head     []byte    // the first headBytes of the input
+	head     []byte    // the first headBytes of the input, or of the disk in a qcow2 image
 	pipe     io.Reader // nil: use read
 	read     func(chunk []byte, offset int64) error
 	nextData func(offset int64) (int64, error) // skips holes
@@ -62,6 +63,9 @@ func Open(input io.Reader, opt Options) (_ *Image, err error) {
 		err = m.openFile(file)
 	} else {
 		err = m.openPipe(bufio.NewReaderSize(input, headBytes))
+	}
+	if err == nil {
+		err = m.checkSectors()
 	}
 	if err != nil {
 		m.Close()
@@ -123,6 +127,11 @@ func (m *Image) openFile(file *os.File) error {
 	format, err := m.choose(file, size)
 	if err != nil {
 		return err
+	}
+	meantRaw := info.Mode()&os.ModeDevice != 0 || strings.HasSuffix(m.opt.Path, ".raw")
+	if format != nil && m.opt.Format == "" && meantRaw { // a guest can write any header to its disk
+		return refuseAsRaw("To convert it, add --format qcow2.",
+			"it should be a raw disk, but begins like a qcow2 image")
 	}
 	sum := sha256.New()
 	fmt.Fprintln(sum, size, info.ModTime().UnixNano(), format == nil)

@@ -27,7 +27,10 @@ func (m *Image) openQcow2(file *os.File, fileBytes int64) error {
 	m.Size = image.Size()
 	m.read = image.ReadClusters
 	m.nextData = func(offset int64) (int64, error) { return image.NextData(offset, isHole) }
-	return nil
+	first := make([]byte, min(chunkBytes, m.Size))
+	err = m.read(first, 0)
+	m.head = first[:min(len(first), headBytes)]
+	return err
 }
 
 // adviseOnQcow2 adds the next command to the errors of package qcow2, and returns others unchanged.

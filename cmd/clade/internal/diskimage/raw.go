@@ -17,8 +17,10 @@ import (
 // file is refused only if its name or its contents contradict that.
 
 const (
-	sectorBytes = 512
-	headBytes   = 64 << 10 // how much of the start of a raw image is examined
+	sectorBytes      = 512
+	largeSectorBytes = 4096
+	mbr              = "MBR partition table"
+	headBytes        = 64 << 10 // how much of the start of a raw image is examined
 )
 
 // otherExtensions are those of formats that Detect would have recognized by their contents.
@@ -62,14 +64,62 @@ func documentKind(head []byte) string {
 
 // checkComplete compares the size of a raw image with the size that its first bytes describe.
 func (m *Image) checkComplete() error {
-	whole := make([]byte, headBytes)
-	copy(whole, m.head)
-	if structure, described := describedSize(whole); described > uint64(m.Size) && m.opt.Format != Raw {
+	if structure, described := describedSize(m.wholeHead()); described > uint64(m.Size) && m.opt.Format != Raw {
 		return refuseAsRaw("Download or copy it again, unless it was trimmed on purpose.",
 			"%w: it has %d bytes, but its %s describes %d", errTruncated, m.Size, structure, described)
 	}
 	return nil
 }
+
+// checkSectors refuses a disk whose partition table counts in sectors of 4 KiB. Volumes have
+// sectors of 512 bytes, so hosts would find no partitions, or find them in the wrong places.
+func (m *Image) checkSectors() error {
+	head := m.wholeHead()
+	if m.opt.Format == Raw || string(head[510:512]) != "\x55\xaa" {
+		return nil
+	}
+	large := gptSectorBytes(head) == largeSectorBytes
+	if structure, _ := partitionedSize(head); structure == mbr { // it does not say, so see where its partitions are
+		first := int64(binary.LittleEndian.Uint32(head[446+8:]))
+		large = !m.hasContentsAt(first*sectorBytes) && m.hasContentsAt(first*largeSectorBytes)
+	}
+	if !large {
+		return nil
+	}
+	return refuseAsRaw("Import its partitions one by one. This shows them as devices, once the image is raw: "+
+		refusal.Shell("losetup", "--show", "--find", "--read-only", "--partscan", "--sector-size", 4096, m.opt.Path),
+		"its partition table is for 4 KiB sectors, but volumes have 512-byte sectors, so hosts would find no partitions")
+}
+
+// hasContentsAt reports whether a known file system begins at an offset.
+func (m *Image) hasContentsAt(offset int64) bool {
+	start := offset - offset%chunkBytes
+	if m.read == nil || offset >= m.Size {
+		return false
+	}
+	data := make([]byte, chunkBytes+headBytes)
+	if m.read(data[:min(chunkBytes, m.Size-start)], start) != nil { // Walk reports that
+		return false
+	}
+	structure, _ := describedSize(data[offset-start:])
+	return structure != ""
+}
+
+func (m *Image) wholeHead() []byte {
+	whole := make([]byte, headBytes)
+	copy(whole, m.head)
+	return whole
+}
+
+// Described reports whether the image has a partition table or file system that confirms that it is
+// complete. The size of a pipe is known after Walk.
+func (m *Image) Described() bool {
+	_, size := describedSize(m.wholeHead())
+	return size > 0 && size <= uint64(m.Size)
+}
+
+// HasGPT reports whether the image has a GPT partition table, whose backup is in the last sector.
+func (m *Image) HasGPT() bool { return gptSectorBytes(m.wholeHead()) == sectorBytes }
 
 // describedSize returns 0 if it knows no structure in head. A partition table takes precedence,
 // because partitioning can leave the superblock of a previous file system behind.
@@ -106,14 +156,23 @@ func partitionedSize(head []byte) (structure string, size uint64) {
 			size = max(size, (uint64(first)+uint64(sectors))*sectorBytes)
 		}
 	}
-	return "MBR partition table", size
+	return mbr, size
 }
 
 // gptSize returns the end of the backup header, which is the last sector of a disk.
 func gptSize(head []byte) uint64 {
-	for _, sector := range []uint64{sectorBytes, 4096} {
-		if header := head[sector:]; bytes.HasPrefix(header, []byte("EFI PART")) {
-			return (binary.LittleEndian.Uint64(header[32:]) + 1) * sector
+	sector := gptSectorBytes(head)
+	if sector == 0 {
+		return 0
+	}
+	return (binary.LittleEndian.Uint64(head[sector+32:]) + 1) * sector
+}
+
+// gptSectorBytes returns the offset of the GPT header, which is the second sector; 0: there is none.
+func gptSectorBytes(head []byte) uint64 {
+	for _, sector := range []uint64{sectorBytes, largeSectorBytes} {
+		if bytes.HasPrefix(head[sector:], []byte("EFI PART")) {
+			return sector
 		}
 	}
 	return 0

@@ -37,6 +37,7 @@ func TestRawImages(t *testing.T) {
 		{"a.img", makeExt + "truncate -s 2M out", "file system describes 4194304"},
 		{"a.img", `printf 'XFSB\0\0\20\0\0\0\0\0\0\0\4\0' > out`, "XFS file system describes 4194304"},
 		{"a.iso", `truncate -s 32K out; printf '\1CD001%74s\0\10\0\0%44s\0\10' >> out`, "describes 4194304"},
+		{"a.img", "head -c 512 gpt > out; truncate -s 4K out; tail -c +513 gpt >> out", "4 KiB sectors"},
 
 		{"a.img", "cp gpt out", ""},
 		{"grown", "cat gpt raw > out", ""},
@@ -69,6 +70,28 @@ func TestRawImages(t *testing.T) {
 		}
 		if err != nil || !bytes.Equal(got, stored) {
 			t.Errorf("%s: the copy differs: %v", c.command, err)
+		}
+	}
+}
+
+func TestImagesThatWouldBeMisread(t *testing.T) {
+	newDisk(t)
+	need.Program(t, "mkfs.ext4", "e2fsprogs")
+	need.Program(t, "qemu-img", "qemu-utils")
+	withExt4At := func(offset string) string {
+		return makeMBR + "truncate -s 32M out; mkfs.ext4 -q fs 2M; dd if=fs of=out bs=1M conv=notrunc seek=" + offset
+	}
+	const toQcow2 = "; qemu-img convert -f raw -O qcow2 out new; mv new out"
+	for _, c := range []struct{ name, command, refusal string }{
+		{"a.img", withExt4At("1"), ""},
+		{"a.img", withExt4At("8"), "4 KiB sectors"},
+		{"a.img", withExt4At("1") + toQcow2, ""},
+		{"a.img", withExt4At("8") + toQcow2, "4 KiB sectors"},
+		{"a.raw", withExt4At("1") + toQcow2, "begins like a qcow2 image"},
+	} {
+		_, err := readAll(produce(t, "rm -f fs; "+c.command), Options{Path: c.name})
+		if (err == nil) != (c.refusal == "") || !strings.Contains(fmt.Sprint(err), c.refusal) {
+			t.Errorf("%s: got %v, want %q", c.command, err, c.refusal)
 		}
 	}
 }
