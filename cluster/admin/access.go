@@ -26,7 +26,6 @@ type caller struct {
 	name string          // for the audit log
 
 	local bool // the request came through the unix socket, so it may also inject faults
-	open  bool // it came through admin.tcp, without authentication, so it must not create tokens
 
 	volumes []raid.VolumeID // of a fence token
 }
@@ -102,15 +101,13 @@ func (s *Server) identify(e *entrance, req *http.Request) (caller, *api.Error) {
 	switch {
 	case e.local:
 		return caller{role: membership.RoleAdmin, local: true, name: socketUser(req)}, nil
-	case e.setting == settingTCP:
-		return caller{role: membership.RoleAdmin, open: true, name: "admin.tcp, from " + from}, nil
 	case e.setting == settingMetrics:
 		return caller{role: membership.RoleMetrics, name: "admin.metrics, from " + from}, nil
 	}
 	given := req.Header.Get("Authorization")
 	if given == "" {
 		c := caller{name: "no token, from " + from}
-		if e.setting == settingPage {
+		if e.setting == settingPage || e.setting == settingTCP {
 			c.role = membership.RoleRead
 		}
 		return c, nil

@@ -23,7 +23,6 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/local/config"
 	"clade/cluster/refusal"
-	"clade/cluster/setup"
 	"clade/cluster/token"
 	"clade/integration/wait"
 	"clade/membership"
@@ -88,7 +87,8 @@ func TestPermissionsByListenerAndRole(t *testing.T) {
 		{"a revoked token", "https://" + https, gone, 401, 401, 401, 401, 401, 401},
 		{"a wrong token at the page", "http://" + page, "clade_X", 401, 401, 401, 401, 401, 401},
 		{"anybody at the metrics", "http://" + metrics, "", 200, 200, 404, 404, 404, 404},
-		{"a program of an older release", "http://" + open, "", 200, 200, 200, 200, 409, 404},
+		{"anybody at admin.tcp", "http://" + open, "", 200, 200, 200, 403, 403, 404},
+		{"an admin at admin.tcp", "http://" + open, admin, 200, 200, 200, 200, 409, 404},
 	} {
 		var headers []string
 		if c.token != "" {
@@ -112,16 +112,6 @@ func TestPermissionsByListenerAndRole(t *testing.T) {
 					t.Errorf("%s: %s leaks a token", c.who, x.path)
 				}
 			}
-		}
-	}
-	_, invite, err := setup.NewInvite("127.0.0.1:7770", membership.PublicKey{1})
-	if err != nil {
-		t.Fatal(err)
-	}
-	for _, c := range []membership.Body{&membership.TokenCreate{}, &membership.TokenRevoke{Name: "ops"}, invite} {
-		code, text := ask(t, http.DefaultClient, "POST", "http://"+open+lowlevel.PathRequest, proposal(c))
-		if code != http.StatusForbidden {
-			t.Errorf("admin.tcp accepts %s: %d %s", c.CommandType(), code, text)
 		}
 	}
 }

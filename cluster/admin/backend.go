@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/http"
 	"strings"
 	"time"
 
@@ -101,10 +100,6 @@ func (b backend) Plan(ctx context.Context, q wire.AdminRequest) ([]report.Move, 
 }
 
 func (b backend) Execute(ctx context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
-	if err := mayTokens(callerOf(ctx), &q); err != nil {
-		return nil, &api.Error{Status: http.StatusForbidden, Code: api.CodeForbidden, Message: err.Error(),
-			Refused: true}
-	}
 	return outcome(b.s.execute(ctx, &q))
 }
 

@@ -15,7 +15,7 @@
 //	admin.page     HTTP on a loopback address: reading needs no token, changes need an admin token
 //	admin.https    HTTPS: everything needs a token
 //	admin.metrics  only /metrics, /healthz and /readyz, without authentication
-//	admin.tcp      everything but managing tokens, without authentication, for older programs
+//	admin.tcp      reading without authentication; changes need a token
 //
 // Disk faults can be injected through the unix socket only. On TCP addresses, requests have time
 // limits, the number of connections is bounded, and cross-site requests are rejected (foreign.go).

@@ -5,16 +5,19 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/local/config"
+	"clade/membership"
 )
 
-// Requests that programs have always sent to admin.tcp are still accepted.
+// The requests of programs are accepted. All have a token, so that it is not the reason to refuse.
 func TestCrossSiteRequestsAreRefused(t *testing.T) {
 	at := freeAddr(t)
 	n := newNode(t, func(c *config.Config) { c.Admin.TCP = at; c.Advertise = "store-1.example.org:7770" })
 	n.ready()
+	bearer := []string{"Authorization", "Bearer " + n.token("ops", membership.RoleAdmin, time.Time{})}
 	handoff := `{"kind":"scrub","vol":9}`                                 // of a volume that does not exist: refused by the cluster, with code 409
 	old := []string{"User-Agent", "Mozilla/5.0", "Accept-Language", "en"} // a browser that adds no Origin
 	for _, c := range []struct {
@@ -47,7 +50,7 @@ func TestCrossSiteRequestsAreRefused(t *testing.T) {
 		{"a picture", "GET", lowlevel.PathStatus, 403, []string{"Sec-Fetch-Site", "cross-site"}},
 		{"faults", "POST", lowlevel.PathFault, 404, nil},
 	} {
-		code, text := ask(t, http.DefaultClient, c.method, "http://"+at+c.path, handoff, c.headers...)
+		code, text := ask(t, http.DefaultClient, c.method, "http://"+at+c.path, handoff, append(c.headers, bearer...)...)
 		if code != c.code || (code == 403 && !strings.Contains(text, `"refused":true`)) {
 			t.Errorf("%s: %d, not %d: %.200s", c.name, code, c.code, text)
 		}

@@ -20,7 +20,7 @@ func TestAHostsKeyIsNotShownWithoutAuthentication(t *testing.T) {
 		}
 		code, body := ask(t, http.DefaultClient, q[0], "http://"+n.cfg.Admin.TCP+q[1], q[2],
 			"Content-Type", "application/json")
-		if code != http.StatusForbidden || !strings.Contains(body, "a host's key") {
+		if code != http.StatusForbidden {
 			t.Errorf("%s over admin.tcp: %d %s", q[0], code, body)
 		}
 	}

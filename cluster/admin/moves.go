@@ -13,10 +13,6 @@ func (s *Server) plan(w http.ResponseWriter, req *http.Request) {
 		return
 	}
 	q := body.request()
-	if err := mayTokens(callerOf(req.Context()), &q); err != nil {
-		refuse(w, http.StatusForbidden, err)
-		return
-	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
 	moves, err := daemon.Moves{Node: s.node}.Plan(ctx, q)

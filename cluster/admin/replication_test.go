@@ -3,7 +3,6 @@ package admin
 import (
 	"encoding/json"
 	"fmt"
-	"net/http"
 	"strings"
 	"testing"
 
@@ -54,18 +53,5 @@ func TestReplicationRoutes(t *testing.T) {
 	dr.r.Stop()
 	if log := dr.log.String(); !strings.Contains(log, "peer add prod") || strings.Contains(log, invitation.Token) {
 		t.Errorf("the audit log must have the command, but not its token:\n%s", log)
-	}
-}
-
-func TestPeersCannotBeCreatedWithoutAuthentication(t *testing.T) {
-	t.Parallel()
-	open := freeAddr(t)
-	newNode(t, func(c *config.Config) { c.Admin.TCP = open }).ready()
-	for request, body := range map[string]string{"POST /v1/invitations": "{}", "POST /v1/peers": `{"token":"x"}`,
-		"PATCH /v1/peers/dr": `{"mbps":1}`, "POST /v1/peers/dr/resume": ""} {
-		method, path, _ := strings.Cut(request, " ")
-		if got, text := ask(t, http.DefaultClient, method, "http://"+open+path, body); got != http.StatusForbidden {
-			t.Errorf("%s: %d %s", request, got, text)
-		}
 	}
 }

@@ -320,6 +320,7 @@ func TestEveryResourceRouteChecksRoleAndOrigin(t *testing.T) {
 			{"http://" + page, allowed, []string{auth, bearer["admin"], "Origin", "http://" + page}},
 			{"http://" + page, 403, []string{auth, bearer["admin"], "Origin", "http://other.invalid"}},
 			{"https://" + https, 403, []string{auth, bearer["admin"], "Sec-Fetch-Site", "cross-site"}},
+			{"http://" + open, reader, nil},
 			{"http://" + open, 403, []string{"Origin", "http://other.invalid"}},
 			{"http://" + open, 403, []string{"Accept-Language", "en", "Host", "other.invalid"}},
 			{"http://" + metrics, 404, nil},

@@ -111,9 +111,6 @@ func (s *Server) handler(e *entrance) http.Handler {
 			return
 		}
 		ctx := context.WithValue(req.Context(), callerKey{}, c)
-		if c.open {
-			ctx = rest.Anonymous(ctx)
-		}
 		mux.ServeHTTP(w, req.WithContext(ctx))
 	})
 	if e.local {
@@ -276,10 +273,6 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusBadRequest, errors.New("request: replication has routes of its own"))
 		return
 	}
-	if err := mayTokens(callerOf(req.Context()), &q); err != nil {
-		refuse(w, http.StatusForbidden, err)
-		return
-	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
 	alsoKept, err := s.groups.ProtectPoint(ctx, q.Vol, q.Snapshot)
@@ -325,19 +318,6 @@ func (s *Server) execute(ctx context.Context, q *wire.AdminRequest) (wire.AdminR
 func changesAccess(q *wire.AdminRequest) bool {
 	_, ok := q.Command.(membership.AccessChange)
 	return ok
-}
-
-// mayTokens refuses to create tokens on an address without authentication: they would remain valid after the address is closed. This applies to
-// tokens of the admin API and to invites for machines.
-func mayTokens(c caller, q *wire.AdminRequest) error {
-	if !c.open {
-		return nil
-	}
-	if membership.GrantsAccess(q.Type) {
-		return errors.New("tokens, alert targets and backup repositories are changed on a node, or over https " +
-			"with an admin token; admin.tcp has no authentication")
-	}
-	return nil
 }
 
 func (s *Server) disk(w http.ResponseWriter, req *http.Request) {

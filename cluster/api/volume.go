@@ -160,7 +160,8 @@ type DeleteOptions struct {
 	Force  bool   `query:"force" doc:"Delete the volume even if a host has it open"`
 	ID     uint64 `query:"id" doc:"Delete the volume only if it has this id"`
 
-	AfterClones bool `query:"after_clones" doc:"In a dry run: assume that its clones are deleted first"`
+	DeleteSnapshots bool `query:"delete_snapshots" doc:"Delete the volume even if it has manual snapshots"`
+	AfterClones     bool `query:"after_clones" doc:"In a dry run: assume that its clones are deleted first"`
 
 	Purge     bool `query:"purge" doc:"Permanently delete a volume that is in the trash, and no other"`
 	SkipTrash bool `query:"skip_trash" doc:"Permanently delete a volume that would go to the trash"`

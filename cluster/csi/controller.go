@@ -21,6 +21,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
+	"clade/membership"
 )
 
 // controller is the service that changes the cluster.
@@ -134,7 +135,8 @@ func (a *api) delete(ctx context.Context, v *report.VolumeStatus, skipTrash bool
 	// The cluster would delete an attached volume. It refuses this detach if a host was attached after the status, which may lag.
 	err = a.changeAccess(ctx, s, v, &resources.AccessUpdate{Detach: true, Everybody: true})
 	if err == nil {
-		opt := resources.DeleteOptions{Force: true, SkipTrash: skipTrash && v.TrashSeconds > 0}
+		opt := resources.DeleteOptions{Force: true, SkipTrash: skipTrash && v.TrashSeconds > 0,
+			DeleteSnapshots: skipTrash && membership.CapKeepsSnapshots.At(s.FeatureLevel)}
 		_, err = a.node.DeleteVolume(ctx, byID(v), opt)
 		err = a.translate(err)
 	}

@@ -19,9 +19,11 @@ import (
 	"google.golang.org/protobuf/types/known/timestamppb"
 
 	"clade/cluster/admin/lowlevel"
+	"clade/cluster/admin/service"
 	resources "clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
 )
 
 // snapshot is one with the serial number of its volume. It lies in that volume, so its CSI id names both.
@@ -104,11 +106,16 @@ func (a *api) snapshot(ctx context.Context, id string) (*report.VolumeStatus, *s
 	return nil, nil, missing
 }
 
-// keepsSnapshots refuses to delete a volume with snapshots that were made through CSI: they would go with it.
+// keepsSnapshots refuses to delete a volume with snapshots of CSI or of an operator, which
+// would be deleted with it.
 func (a *api) keepsSnapshots(ctx context.Context, v *report.VolumeStatus) error {
 	all, err := a.snapshots(ctx, *v)
 	if i := slices.IndexFunc(all, func(s snapshot) bool { return madeHere(s.Name) }); i >= 0 {
 		return status.Errorf(codes.FailedPrecondition, "%s holds snapshots, such as %s: delete them first", v.Address, all[i].Name)
+	}
+	if i := slices.IndexFunc(all, func(s snapshot) bool { return service.IsManual(&s.Snapshot) }); i >= 0 {
+		return status.Errorf(codes.FailedPrecondition, "%s has manual snapshots; delete them first, as with: %s",
+			v.Address, refusal.Command("snapshot", "delete", v.Address+"@"+all[i].Name))
 	}
 	return err
 }

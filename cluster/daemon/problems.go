@@ -50,7 +50,7 @@ func adminNotices(c *config.Config) (out []report.Problem) {
 	}
 	if at := c.Admin.TCP; at != "" && !loopback(at) {
 		out = append(out, report.Problem{Key: "admin-tcp", Alerting: chosen,
-			What: fmt.Sprintf("anyone who can reach %s can administer this cluster, without authentication", at),
+			What: fmt.Sprintf("anyone who can reach %s can read this cluster's status, without a token", at),
 			Do: "in [admin] of config.toml, replace tcp with https; " +
 				"programs then need a token: clade token create NAME --role admin"})
 	}

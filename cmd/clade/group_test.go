@@ -162,6 +162,11 @@ func groupsOverCSI(s sites) {
 			ends(codes.FailedPrecondition, "deleting the origin of a clone", remove(id, ids...))
 		}
 		req := &spec.DeleteVolumeRequest{VolumeId: restored.GetVolume().GetVolumeId()}
+		if mode == "copy" {
+			s.expect("n1", "snapshot create "+req.VolumeId+" keep")
+			ends(codes.FailedPrecondition, "with a manual snapshot", errorOf(controller.DeleteVolume(ctx, req)))
+			s.expect("n1", "snapshot delete --yes "+req.VolumeId+"@keep")
+		}
 		ends(codes.OK, "deleting the "+mode+" volume", errorOf(controller.DeleteVolume(ctx, req)))
 	}
 	ends(codes.InvalidArgument, "other members", remove(id, ids[0]))

@@ -153,7 +153,7 @@ func (s *snapshotter) verifyAndDelete(ctx context.Context) error {
 	}
 	s.run.counts.snapshots.Add(1)
 	if err := retry(ctx, "delete "+spec.Name, func(ctx context.Context) error {
-		return deleted(s.admin.DeleteVolume(ctx, spec.Name, api.DeleteOptions{Force: true}))
+		return deleted(s.admin.DeleteVolume(ctx, spec.Name, api.DeleteOptions{Force: true, DeleteSnapshots: true}))
 	}); err != nil {
 		return err
 	}

@@ -14,28 +14,28 @@ func repositoryRoutes(r *router, s *service.Backups) {
 		})
 	handle(r, endpoint{"POST /v1/backup-repositories", "addBackupRepository",
 		"Register an initialized repository", map[int]string{201: "Created", 200: "The result of a dry run"}},
-		authenticated(func(ctx context.Context, in *struct{ Body api.BackupRepositorySpec }) (
+		func(ctx context.Context, in *struct{ Body api.BackupRepositorySpec }) (
 			int, *api.BackupRepository, error) {
 			out, err := s.AddRepository(ctx, in.Body)
 			return created(out, !in.Body.DryRun, err)
-		}))
+		})
 	handle(r, endpoint{"PATCH /v1/backup-repositories/{name}", "updateBackupRepository",
 		"Change or resume a repository", statusOK},
-		authenticated(func(ctx context.Context, in *struct {
+		func(ctx context.Context, in *struct {
 			NamePath
 			api.ActionOptions
 			Body api.BackupRepositoryUpdate
 		}) (int, *api.BackupRepository, error) {
 			return ok(s.UpdateRepository(ctx, in.Name, in.Body, in.ActionOptions))
-		}))
+		})
 	handle(r, endpoint{"DELETE /v1/backup-repositories/{name}", "removeBackupRepository",
 		"Forget a repository, but keep its backups", statusDeleted},
-		authenticated(func(ctx context.Context, in *struct {
+		func(ctx context.Context, in *struct {
 			NamePath
 			api.ActionOptions
 		}) (int, *api.Result, error) {
 			return deleted(s.RemoveRepository(ctx, in.Name, in.ActionOptions))
-		}))
+		})
 	handle(r, endpoint{"GET /v1/backup-repositories/{name}/backups", "listBackups",
 		"Have an agent list the backups in a repository", statusOK},
 		func(ctx context.Context, in *struct {

@@ -62,7 +62,7 @@ func invitationRoutes(r *router, s *service.Service) {
 			return ok(s.Invitations.List(ctx))
 		})
 	handle(r, endpoint{"DELETE /v1/invitations/{id}", "revokeInvitation", "Revoke an invitation", statusNoContent},
-		authenticated(func(ctx context.Context, in *IDPath) (int, *api.Result, error) {
+		func(ctx context.Context, in *IDPath) (int, *api.Result, error) {
 			return noContent(s.Invitations.Revoke(ctx, in.ID))
-		}))
+		})
 }

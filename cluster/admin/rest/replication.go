@@ -2,64 +2,42 @@ package rest
 
 import (
 	"context"
-	"net/http"
 
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 )
 
-type anonymousKey struct{}
-
-// Anonymous marks the context of a request whose caller has not been authenticated.
-func Anonymous(ctx context.Context) context.Context {
-	return context.WithValue(ctx, anonymousKey{}, true)
-}
-
-// authenticated rejects changes to peers through admin.tcp. Like a token, a peer's key would keep
-// working after that address is closed.
-func authenticated[In, Out any](serve func(context.Context, *In) (int, Out, error)) func(context.Context, *In) (
-	int, Out, error) {
-	return func(ctx context.Context, in *In) (status int, out Out, _ error) {
-		if ctx.Value(anonymousKey{}) != nil {
-			return 0, out, &api.Error{Status: http.StatusForbidden, Refused: true, Code: api.CodeForbidden,
-				Message: "peers, invitations and backup repositories are managed on a node, or over https with an " +
-					"admin token; admin.tcp has no authentication"}
-		}
-		return serve(ctx, in)
-	}
-}
-
 func peerRoutes(r *router, s *service.Service) {
 	handle(r, endpoint{"POST /v1/invitations", "invitePeer", "Invite another cluster to become a peer",
 		map[int]string{201: "Created"}},
-		authenticated(func(ctx context.Context, in *struct{ Body api.InvitationSpec }) (int, *api.Invitation, error) {
+		func(ctx context.Context, in *struct{ Body api.InvitationSpec }) (int, *api.Invitation, error) {
 			invitation, err := s.Replication.Invite(ctx, in.Body)
 			if err == nil {
 				invitation.ID = s.Invitations.PeerID(invitation.Token)
 			}
 			return created(invitation, true, err)
-		}))
+		})
 	handle(r, endpoint{"GET /v1/peers", "listPeers", "List the peer clusters", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, []api.Peer, error) {
 			return ok(s.Replication.Peers(ctx))
 		})
 	handle(r, endpoint{"POST /v1/peers", "addPeer", "Redeem another cluster's invitation",
 		map[int]string{201: "Paired, now or by an earlier attempt"}},
-		authenticated(func(ctx context.Context, in *struct{ Body api.PeerSpec }) (int, *api.Peer, error) {
+		func(ctx context.Context, in *struct{ Body api.PeerSpec }) (int, *api.Peer, error) {
 			p, err := s.Replication.AddPeer(ctx, in.Body)
 			return created(p, true, err)
-		}))
+		})
 	handle(r, endpoint{"GET /v1/peers/{name}", "getPeer", "Get a peer", statusOK},
 		func(ctx context.Context, in *NamePath) (int, *api.Peer, error) {
 			return ok(s.Replication.Peer(ctx, in.Name))
 		})
 	handle(r, endpoint{"PATCH /v1/peers/{name}", "updatePeer", "Change a peer's limits or addresses", statusOK},
-		authenticated(func(ctx context.Context, in *struct {
+		func(ctx context.Context, in *struct {
 			NamePath
 			Body api.PeerUpdate
 		}) (int, *api.Peer, error) {
 			return ok(s.Replication.UpdatePeer(ctx, in.Name, in.Body))
-		}))
+		})
 	handle(r, endpoint{"DELETE /v1/peers/{name}", "removePeer", "Revoke a peer", statusDeleted},
 		func(ctx context.Context, in *struct {
 			NamePath
@@ -69,9 +47,9 @@ func peerRoutes(r *router, s *service.Service) {
 		})
 	handle(r, endpoint{"POST /v1/peers/{name}/resume", "resumePeer",
 		"Resume replication after this cluster was recovered", statusOK},
-		authenticated(func(ctx context.Context, in *NamePath) (int, *api.Peer, error) {
+		func(ctx context.Context, in *NamePath) (int, *api.Peer, error) {
 			return ok(s.Replication.ResumePeer(ctx, in.Name))
-		}))
+		})
 }
 
 func replicationRoutes(r *router, s *service.Service) {

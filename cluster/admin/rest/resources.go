@@ -272,11 +272,6 @@ func snapshotRoutes(r *router, s *service.Service) {
 
 func hostRoutes(r *router, s *service.Service) {
 	put := func(ctx context.Context, spec api.HostSpec, replace bool) (int, *api.Host, error) {
-		if spec.NVMe.RequestsKey() && ctx.Value(anonymousKey{}) != nil {
-			return 0, nil, &api.Error{Status: http.StatusForbidden, Code: api.CodeForbidden, Refused: true,
-				Message: "a host's key is shown only on a node, or over https with an admin token; " +
-					"admin.tcp has no authentication"}
-		}
 		return created(s.PutHost(ctx, spec, replace))
 	}
 	handle(r, endpoint{"GET /v1/hosts", "listHosts", "List the hosts", statusOK},

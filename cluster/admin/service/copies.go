@@ -44,7 +44,7 @@ func (s *Service) discardCopy(ctx context.Context, vol raid.VolumeID, cause erro
 		return cause
 	}
 	if first(v.Clients, func(c *report.ClientStatus) bool { return c.Writes > 0 }) == nil {
-		if _, err = s.DeleteVolume(ctx, v.Address, DiscardOptions(v)); err == nil {
+		if _, err = s.discard(ctx, v); err == nil {
 			return cause
 		}
 	}

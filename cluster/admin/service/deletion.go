@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/dustin/go-humanize"
@@ -33,6 +34,11 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
 		return nil, err
 	}
+	if !opt.DeleteSnapshots && !opt.Purge && membership.CapKeepsSnapshots.At(st.Cluster.FeatureLevel) {
+		if err := s.checkNoManualSnapshots(ctx, v); err != nil {
+			return nil, err
+		}
+	}
 	err = s.cluster.checkClosed(ctx, v, opt.Force || opt.Purge, result, "volume", "delete", v.Address)
 	// A leader of an older release has no dry run, but checks nothing more than the above.
 	if err != nil || (opt.DryRun && !membership.CapDryRun.At(st.Cluster.FeatureLevel)) {
@@ -56,6 +62,34 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
 	}
 	return result, err
+}
+
+// discard deletes a volume that a failed request has just created, and any snapshot copied to it.
+func (s *Service) discard(ctx context.Context, v *report.VolumeStatus) (*api.Result, error) {
+	opt := DiscardOptions(v)
+	opt.DeleteSnapshots = true
+	return s.DeleteVolume(ctx, v.Address, opt)
+}
+
+// IsManual reports whether a snapshot was taken by a person or a program, and stays until they
+// delete it.
+func IsManual(x *wire.Snapshot) bool {
+	return !x.Scheduled && !x.Temporary && !x.Received && x.Set == "" && !slices.Contains(x.PinnedBy, "backup")
+}
+
+func (s *Service) checkNoManualSnapshots(ctx context.Context, v *report.VolumeStatus) error {
+	if v.Space == nil { // it has never had a snapshot
+		return nil
+	}
+	next := "to delete them too, add delete_snapshots=true, or run: " + refusal.Command("volume", "delete", v.Address)
+	has, err := s.node.Snapshots(ctx, v.ID)
+	if err != nil {
+		return fail(api.CodeConflict, next, "volume %s may have snapshots, which cannot be listed: %v", v.Name, err)
+	}
+	if x := first(has.Snapshots, IsManual); x != nil {
+		return fail(api.CodeInUse, next, "volume %s has manual snapshots, such as %s", v.Name, x.Name)
+	}
+	return nil
 }
 
 // checkDeletion returns the command for a request, or the refusal that no option overrides.

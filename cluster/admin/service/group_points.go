@@ -123,7 +123,7 @@ func (s Groups) clonePoint(ctx context.Context, point *api.GroupSnapshot, spec a
 		for i := 0; err != nil && i < len(fresh); i++ {
 			_, v, failed := lookUp(ctx, s.cluster.about(fresh[i]).latest, findVolume, fresh[i])
 			if failed == nil {
-				_, failed = s.service.DeleteVolume(ctx, fresh[i], DiscardOptions(v))
+				_, failed = s.service.discard(ctx, v)
 			}
 			err = errors.Join(err, failed)
 		}

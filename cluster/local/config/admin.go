@@ -15,7 +15,7 @@ type Admin struct {
 	Key     string `toml:"key,omitempty" comment:"PEM file with the private key of cert"`
 	Metrics string `toml:"metrics,omitempty" comment:"address that serves only Prometheus metrics; default: off"`
 	Peer    string `toml:"peer,omitempty" comment:"address for replication peers; default: listen, with port + 100"`
-	TCP     string `toml:"tcp" comment:"address for the admin API without authentication; prefer https"`
+	TCP     string `toml:"tcp" comment:"address for the admin API, unencrypted and readable by anyone; prefer https"`
 }
 
 // EachAddress calls listens with each TCP address that is set.

@@ -17,6 +17,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
+	"clade/membership"
 )
 
 func volumeDeleteCommand(env *commandEnv) *cobra.Command {
@@ -42,6 +43,11 @@ deletes volumes that are in the trash, and no others. See also: clade volume pro
 		if err != nil {
 			return err
 		}
+		s, err := env.node.Status(cmd.Context(), volumes[0].Address)
+		if err != nil {
+			return err
+		}
+		opt.DeleteSnapshots = membership.CapKeepsSnapshots.At(s.FeatureLevel) // the question names them
 		plans, err := planDeletions(cmd.Context(), env.node, volumes, opt)
 		if err != nil {
 			return err

@@ -15,7 +15,7 @@ func (f *adminFlags) each(do func(name string, value *string, in *string, what s
 	do("admin-https", &f.https, &c.HTTPS, "address for web UI, API and metrics, with tokens, as in 10.0.0.1:7772")
 	do("admin-metrics", &f.metrics, &c.Metrics, "address that serves only Prometheus metrics, as in 10.0.0.1:7773")
 	do("admin-page", &f.page, &c.Page, "address of the web UI for browsers on this machine, or none")
-	do("admin-tcp", &f.tcp, &c.TCP, "metrics and the admin API, unauthenticated: use --admin-https instead")
+	do("admin-tcp", &f.tcp, &c.TCP, "metrics and the admin API, unencrypted: use --admin-https instead")
 }
 
 // add adds the flags. instead: they replace what config.toml says.
