@@ -65,6 +65,14 @@ func MonthNote(text string) string {
 	return fmt.Sprintf(`%q is ambiguous, and was read as %s minute(s): write "%[2]sm", or "30d" for a month`, text, n)
 }
 
+// RefuseMonth returns an error for the texts that MonthNote explains.
+func RefuseMonth(text string) error {
+	if !capitalM.MatchString(text) {
+		return nil
+	}
+	return fmt.Errorf("%.40q is ambiguous: write m for minutes, or 30d for a month", text)
+}
+
 // Duration returns the shortest usual form that ParseDuration reads back, such as 14d or 1h30m.
 func Duration(d time.Duration) string {
 	const day = 24 * time.Hour

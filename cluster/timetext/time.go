@@ -28,11 +28,40 @@ type Span struct {
 	First, Last time.Time
 	Zoneless    bool // the text means another time in another zone
 	Relative    bool // the text means another time tomorrow
+
+	shift time.Duration // if the clocks change at that time, it may also mean this much later
 }
 
 // Parse reads a date, a time, a time of day, today, yesterday, Unix milliseconds, or an age. A text
-// without a zone is read in that of now. A time of day is the last such time.
+// without a zone is read in that of now. A time of day is the last such time. A time that
+// daylight saving repeats or skips is an error.
 func Parse(text string, now time.Time) (Span, error) {
+	all, err := Readings(text, now)
+	switch {
+	case err != nil:
+		return Span{}, err
+	case len(all) > 1:
+		return Span{}, fmt.Errorf("%.60q is ambiguous, because the clocks change then: write %s or %s", text,
+			all[0].First.Format(time.RFC3339), all[1].First.Format(time.RFC3339))
+	}
+	return all[0], nil
+}
+
+// Readings is like Parse, but returns both meanings of a time at which the clocks change.
+func Readings(text string, now time.Time) ([]Span, error) {
+	span, err := parse(text, now)
+	if err != nil {
+		return nil, err
+	}
+	if span.shift == 0 {
+		return []Span{span}, nil
+	}
+	later := span
+	later.First, later.Last = span.First.Add(span.shift), span.Last.Add(span.shift)
+	return []Span{span, later}, nil
+}
+
+func parse(text string, now time.Time) (Span, error) {
 	text = strings.TrimSpace(text)
 	if span, ok := parseCalendar(text, now); ok {
 		span.Zoneless = true
@@ -49,8 +78,8 @@ func Parse(text string, now time.Time) (Span, error) {
 		return lasting(time.UnixMilli(ms), time.Millisecond), nil
 	}
 	ageText := strings.TrimSuffix(text, " ago")
-	if MonthNote(ageText) != "" {
-		return Span{}, fmt.Errorf("%.40q is ambiguous: write m for minutes, or 30d for a month", text)
+	if err := RefuseMonth(ageText); err != nil {
+		return Span{}, err
 	}
 	if age, err := ParseDuration(ageText); err == nil && age >= 0 {
 		return Span{First: now.Add(-age), Last: now.Add(-age), Relative: true}, nil
@@ -94,12 +123,26 @@ func parseDayAndClock(day, clock string, zone *time.Location) (Span, bool) {
 	} else if strings.Contains(clock, ".") {
 		length = time.Millisecond
 	}
-	first, err := time.ParseInLocation(time.DateOnly+" "+layout, day+" "+clock, zone)
-	return lasting(first, length), err == nil
+	wall, err := time.Parse(time.DateOnly+" "+layout, day+" "+clock)
+	offsetAt := func(t time.Time) time.Duration {
+		_, seconds := t.In(zone).Zone()
+		return time.Duration(seconds) * time.Second
+	}
+	// The zone's offset at that time is that of the day before or of the day after, or either.
+	before, after := offsetAt(wall.AddDate(0, 0, -1)), offsetAt(wall.AddDate(0, 0, 1))
+	offset, shift := after, time.Duration(0)
+	if fitsBefore := offsetAt(wall.Add(-before)) == before; fitsBefore == (offsetAt(wall.Add(-after)) == after) {
+		offset, shift = max(before, after), (before - after).Abs()
+	} else if fitsBefore {
+		offset = before
+	}
+	span := lasting(wall.Add(-offset).In(zone), length)
+	span.shift = shift
+	return span, err == nil
 }
 
 // zoneSuffix leaves out abbreviations such as CST, which stand for several zones.
-var zoneSuffix = regexp.MustCompile(`^(.+?) ?(Z|UTC|GMT|[+-]\d\d:?\d\d|[A-Z][a-z]+/[\w/+-]+)$`)
+var zoneSuffix = regexp.MustCompile(`^(.+?) ?(Z|UTC|GMT|[+-]\d\d(?::?\d\d)?|[A-Z][A-Za-z]+/[\w/+-]+)$`)
 
 // cutZone splits the zone off the end of a text. The zone is nil if there is none.
 func cutZone(text string) (rest string, zone *time.Location) {
@@ -117,7 +160,7 @@ func cutZone(text string) (rest string, zone *time.Location) {
 	case !strings.Contains(text, ":"): // 2026-12-24-1800 is not meant as an offset
 		return text, nil
 	}
-	t, err := time.Parse("-0700", strings.Replace(name, ":", "", 1))
+	t, err := time.Parse("-0700", (strings.Replace(name, ":", "", 1) + "00")[:5]) // PostgreSQL prints +02
 	if err != nil {
 		return text, nil
 	}

@@ -1,6 +1,7 @@
 package timetext
 
 import (
+	"strings"
 	"testing"
 	"time"
 	_ "time/tzdata"
@@ -86,6 +87,29 @@ func TestZonesThatDifferBetweenMachinesAreRefused(t *testing.T) {
 		offsetMs := OffsetMs(name, 0)
 		if _, err := LoadZone(name); err == nil || offsetMs != 0 {
 			t.Errorf("%q is accepted", name)
+		}
+	}
+}
+
+func TestZonesAndChangingClocks(t *testing.T) {
+	for text, want := range map[string]string{
+		"2026-07-01 12:00 US/Eastern":    "2026-07-01T16:00:00Z",
+		"2026-07-01 12:00:00.123456+02":  "2026-07-01T10:00:00Z",
+		"2026-07-01 12:00-05":            "2026-07-01T17:00:00Z",
+		"2026-10-25 01:59 Europe/Berlin": "2026-10-24T23:59:00Z",
+		"2026-10-25 02:00 Europe/Berlin": "write 2026-10-25T02:00:00+02:00 or 2026-10-25T02:00:00+01:00",
+		"2026-10-25 03:00 Europe/Berlin": "2026-10-25T02:00:00Z",
+		"2026-03-29 01:59 Europe/Berlin": "2026-03-29T00:59:00Z",
+		"2026-03-29 02:30 Europe/Berlin": "write 2026-03-29T01:30:00+01:00 or 2026-03-29T03:30:00+02:00",
+		"2026-03-29 03:00 Europe/Berlin": "2026-03-29T01:00:00Z",
+	} {
+		span, err := Parse(text, time.Now())
+		got := UTC(span.First)
+		if err != nil {
+			got = err.Error()
+		}
+		if !strings.HasSuffix(got, want) {
+			t.Errorf("%s: %s, want %s", text, got, want)
 		}
 	}
 }

@@ -31,7 +31,8 @@ func TestAgentsUseOnlyTheRepositoryThatWasAdded(t *testing.T) {
 	n, s, _, _ := newBackupNode(t)
 	s.expect("n1", "backup repository check nas", "1 of 1 agent")
 	const addOther = "backup repository add other $WORK/other --key-file $WORK/nas.key"
-	s.expect("n1", addOther+" --verify-percent 0.5", "warning: the key file", "created")
+	s.expect("n1", addOther, "the key file", "--create", "[exit 4]")
+	s.expect("n1", addOther+" --verify-percent 0.5 --create", "created")
 	s.expect("n1", "backup repository list", "3.33%", "0.5%")
 	s.expect("n1", "backup repository remove other --yes")
 

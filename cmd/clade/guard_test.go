@@ -34,7 +34,7 @@ func (s sites) answering(answer, command string) (string, error) {
 	return out.String(), err
 }
 
-func TestChangesThatCannotBeUndoneAskAtATerminal(t *testing.T) {
+func TestChangesThatCannotBeUndoneNeedConfirmation(t *testing.T) {
 	_, s, _, _ := newBackupNode(t)
 	running("n1", "volume create os --size 4MiB --thin", "volume create data --size 4MiB --thin",
 		"group create vm data", "snapshot schedule os --daily 30", "group schedule vm --daily 30",
@@ -48,7 +48,6 @@ func TestChangesThatCannotBeUndoneAskAtATerminal(t *testing.T) {
 		{"group schedule vm --daily 14", "group schedule vm --daily 1", "deletes", "group schedule vm", "14 daily"},
 		{"backup schedule db --daily 14", "backup schedule db --daily 1", "permanently", "backup schedule", "14 daily"},
 		{"volume grow os --size 8MiB", "volume grow os --size 1TiB", "capacity", "volume show os", "8.0 MiB"},
-		{"volume grow data --size 8MiB", "volume grow data --size +100", "no unit", "volume show data", "8.0 MiB"},
 	} {
 		if out, err := s.answering("n", c.harmless); err != nil {
 			t.Fatalf("%s: %v\n%s", c.harmless, err, out)
@@ -57,9 +56,14 @@ func TestChangesThatCannotBeUndoneAskAtATerminal(t *testing.T) {
 			t.Errorf("%s: %v\n%s", c.slip, err, out)
 		}
 		s.expect("n1", c.slip+" --dry-run", c.loss, "nothing was changed")
+		s.expect("n1", c.slip, "To confirm: clade", "--yes", "[exit 4]") // a script
 		s.expect("n1", c.show, c.before)
-		s.expect("n1", c.slip, "warning: ", c.loss) // a script continues
+		s.expect("n1", c.slip+" --yes", "warning: ")
 	}
+	s.expect("n1", "volume grow data --size +100 --yes", "no unit", "--size +100GiB", "[exit 2]")
+	s.expect("n1", "volume create small --size 100", "no unit", "volume create small", "--size 100GiB", "[exit 2]")
+	s.expect("n1", "volume create small --size 1048576", "1.0 MiB")
+	s.expect("n1", "volume grow small --size 2M", "2.0 MiB")
 	s.expect("n1", "snapshot schedule os", "keeps 1 daily")
 	if out, err := s.answering("y", "volume grow os --size 2TiB"); err != nil || !strings.Contains(out, "now has") {
 		t.Errorf("%v\n%s", err, out)

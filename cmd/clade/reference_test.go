@@ -176,7 +176,7 @@ const configIntroduction = "# Configuration reference\n\n" +
 	"A node reads `config.toml` in its data directory, by default `/var/lib/clade`. `clade init` and `clade join`\n" +
 	"write the file. To apply a change, run `clade config check && systemctl restart clade`, one node at a time.\n\n" +
 	"Durations need a unit, as in `\"500ms\"`, `\"12h\"` or `\"14 days\"`. `\"off\"` is the same as `\"never\"`.\n" +
-	"`\"1GiB\"` is 2^30 bytes; `\"1G\"` and `\"1GB\"` are 10^9 bytes. `clade status` notes ambiguous values.\n" +
+	"`\"1GiB\"` and `\"1G\"` are 2^30 bytes; `\"1GB\"` is 10^9 bytes. `clade status` notes ambiguous values.\n" +
 	"The key `cache.total` is written as `total` under the line `[cache]`. Keys under `[timing]` must be the same\n" +
 	"on all nodes. The file may have up to 1 MiB and 2,000 keys.\n\n" +
 	"| Key | Meaning | Default |\n|---|---|---|\n"

@@ -74,7 +74,7 @@ func TestReplicationCommands(t *testing.T) {
 	add := regexp.MustCompile(`(?m)^clade (peer add .*)`).FindStringSubmatch(invitation)[1]
 	s.expect("dr", add, "prod is a peer", "1.0 TiB in slots 20-39")
 	s.expect("dr", add+" --mbps 50", "50 MB/s (400 Mbit/s)")
-	s.expect("dr", "peer set prod --capacity 1T", "931 GiB", "write 1TiB")
+	s.expect("dr", "peer set prod --capacity 1T", "1.0 TiB")
 	s.expect("dr", "peer set prod --capacity 1TiB")
 	s.expect("dr", "peer set prod --slots 20-300", "only the slots 0-254", "clade shelf add", "[exit 2]")
 	s.expect("dr", "shelf auto on")

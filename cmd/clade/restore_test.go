@@ -121,7 +121,7 @@ func TestADamagedGroupStaysClosedUnlessSalvaged(t *testing.T) {
 	if shown := n.ok(nil, "snapshot receive new-db --where --json"); strings.Contains(string(shown), `"id": ""`) {
 		t.Errorf("the intact member was opened: %s", shown)
 	}
-	n.says("backup restore --group pg new --salvage", "as new-wal (e7.4)", "offset 4096, 4096 bytes")
+	n.says("backup restore --group pg new --salvage", "as new-wal (e7.4)", "offset 4096, 4096 bytes", "[exit 1]")
 	salvaged := bytes.Clone(image)
 	clear(salvaged[4096:8192])
 	n.has(4, salvaged)

@@ -75,6 +75,9 @@ func (d *dialogue) play(steps []manual.Step) {
 			for _, command := range s.Commands {
 				typed := strings.TrimPrefix(strings.Replace(command, service, "clade serve", 1), "clade ")
 				if strings.HasPrefix(typed, "recover") {
+					if strings.Contains(s.Output, "--token") { // the machines start together, so none can wait for it
+						typed += " " + printedSecret.FindString(s.Output)
+					}
 					waiting.Go(func() { d.runs(node, typed, s.Output) })
 					continue
 				}
@@ -116,6 +119,8 @@ var (
 	question = regexp.MustCompile(`(?:type (its name|\S+): |\[y/N\] )$`)
 	progress = regexp.MustCompile(`(?mi)^waiting for .*$`)
 	invited  = regexp.MustCompile(`clade join (\S+)`)
+
+	printedSecret = regexp.MustCompile(`--token \S+`)
 
 	// intactExtra matches what clade recover says of a drill's volumes, which the page lacks.
 	intactExtra = regexp.MustCompile(`(?m)^e7\.[2-9] .* disks were found; nothing is lost\.$`)

@@ -138,7 +138,7 @@ var bitRateForm = regexp.MustCompile(`^([0-9.]+ ?[kKmMgG])((?i:bits?(/s)?)|bps|b
 // Set implements pflag.Value.
 func (r *BitRate) Set(text string) error {
 	if m := bitRateForm.FindStringSubmatch(text); m != nil {
-		if bits, err := config.ParseSize(m[1]); err == nil && bits > 0 {
+		if bits, err := config.ParseSize(m[1] + "B"); err == nil && bits > 0 {
 			*r = BitRate(bits)
 			return nil
 		}

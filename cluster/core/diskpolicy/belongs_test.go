@@ -72,8 +72,7 @@ func TestNoPathIsForgottenWhileADiskIsMissing(t *testing.T) {
 }
 
 func TestADepartedDiskKeepsItsMetadataBackupForAVolumeThatWasGivenUp(t *testing.T) {
-	v := &membership.Volume{}
-	v.Data.ID = 1
+	v := &membership.Volume{Data: &raid.Volume{ID: 1}}
 	s, has := &membership.State{NextVolume: 2, Volumes: []*membership.Volume{v}}, membership.Holdings{{Vol: 1, MiB: 8}}
 	if MayBeNeeded(s, has) {
 		t.Error("the volume has all its data on other disks")

@@ -106,7 +106,8 @@ func TestUnknownKeysHaveAHint(t *testing.T) {
 }
 
 func TestSizesAsPeopleTypeThem(t *testing.T) {
-	for text, want := range map[string]uint64{"64MiB": 64 << 20, "1.5 GiB": 3 << 29, "100G": 1e11, "100GB": 1e11, "1073742336B": 1073742336, "4096": 4096,
+	for text, want := range map[string]uint64{"64MiB": 64 << 20, "1.5 GiB": 3 << 29, "100G": 100 << 30,
+		"100GB": 1e11, "1073742336B": 1073742336, "4096": 4096,
 		"1,073,741,824": 1 << 30, " 10gib ": 10 << 30, "10\u00a0GiB": 10 << 30} {
 		if got, err := ParseSize(text); err != nil || got != want {
 			t.Errorf("%q: %d, %v; want %d", text, got, err, want)

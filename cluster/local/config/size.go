@@ -59,8 +59,8 @@ var (
 	oneComma  = regexp.MustCompile(`^([0-9]*),([0-9]+)([^0-9,.]*)$`)
 )
 
-// ParseSize reads a number of bytes as people type it: "64MiB", "1.5 GiB", "100G", "4096". A size with a comma that may be a decimal one is a
-// CommaError.
+// ParseSize reads a number of bytes as people type it: "64MiB", "1.5 GiB", "4096". As in lvcreate
+// and zfs, 100G is 100GiB; 100GB is decimal. A comma that may be a decimal one is a CommaError.
 func ParseSize(text string) (uint64, error) {
 	s := strings.TrimSpace(strings.ReplaceAll(text, "\u00a0", " "))
 	if strings.Contains(s, ",") && !thousands.MatchString(s) {
@@ -69,32 +69,37 @@ func ParseSize(text string) (uint64, error) {
 			if len(m[2]) == 3 && m[1] != "" && m[1] != "0" {
 				write = m[1] + m[2] + m[3]
 			}
-			if n, err := humanize.ParseBytes(write); err == nil {
+			if n, err := parseBytes(write); err == nil {
 				return 0, &CommaError{text, n, write}
 			}
 		}
 		return 0, badSize(text)
 	}
-	n, err := humanize.ParseBytes(s)
+	n, err := parseBytes(s)
 	if err != nil {
 		return 0, badSize(text)
 	}
 	return n, nil
 }
 
+var unitLetter = regexp.MustCompile(`(?i)[kmgtpe]$`)
+
+func parseBytes(s string) (uint64, error) {
+	return humanize.ParseBytes(unitLetter.ReplaceAllString(s, "${0}iB"))
+}
+
 func badSize(text string) error {
 	return fmt.Errorf("%q is not a size: write a number with a unit, as in 10GiB", text)
 }
 
-// DecimalUnit matches a unit that other tools read as binary. Its group is the first letter.
-var DecimalUnit = regexp.MustCompile(`(?i)([kmgtp])b?\s*$`)
+var decimalUnit = regexp.MustCompile(`(?i)([kmgtp])b\s*$`)
 
-// AsBinary reads 64K as 64KiB where 64000 bytes cannot be meant. n is the size as it was read.
+// AsBinary reads 64KB as 64KiB where 64000 bytes cannot be meant. n is the size as it was read.
 func AsBinary(text string, n uint64, fits func(uint64) bool) uint64 {
 	if fits(n) {
 		return n
 	}
-	if b, err := ParseSize(DecimalUnit.ReplaceAllString(text, "${1}iB")); err == nil && fits(b) {
+	if b, err := ParseSize(decimalUnit.ReplaceAllString(text, "${1}iB")); err == nil && fits(b) {
 		return b
 	}
 	return n

@@ -12,29 +12,33 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/local/config"
+	"clade/cluster/refusal"
 	"clade/raid"
 )
 
 // SizeUnits is for the help of sizes that cannot be made smaller later.
-const SizeUnits = "; GiB and TiB are powers of 1024, G and T powers of 1000"
+const SizeUnits = "; G and GiB are powers of 1024, GB of 1000"
 
-// ParseSize reads a size with a unit; empty is 0. It prints the note of NoteDecimal.
-func ParseSize(cmd *cobra.Command, s string) (uint64, error) {
-	n, err := ParseBytes(cmd, s)
-	if err == nil {
-		NoteDecimal(cmd, s, n)
+// ParseSize reads the size that a flag gives; empty is 0. A small number without a unit is refused,
+// because nobody means bytes by it.
+func ParseSize(cmd *cobra.Command, flag, text string) (uint64, error) {
+	const usualBytes = 1 << 20
+	n, err := parseBytes(cmd, text)
+	if err == nil && n > 0 && n < usualBytes && bareNumber.MatchString(strings.TrimSpace(text)) {
+		given := strings.TrimSpace(cmd.Flag(flag).Value.String()) // it may begin with a +
+		return 0, refusal.Fail(refusal.Usage, "For gibibytes: "+Replacing(cmd, flag, given, given+"GiB"),
+			"--%s %s has no unit", flag, given)
 	}
 	return n, err
 }
 
-// ParseAligned is ParseSize for a size that must fit a rule, which decides what 64K means.
+// ParseAligned reads a size that must fit a rule, which decides what 64KB means.
 func ParseAligned(cmd *cobra.Command, s string, fits func(uint64) bool) (uint64, error) {
-	n, err := ParseBytes(cmd, s)
+	n, err := parseBytes(cmd, s)
 	return config.AsBinary(s, n, fits), err
 }
 
-// ParseBytes is ParseSize without the note, for a size that goes on to WholeBlocks.
-func ParseBytes(cmd *cobra.Command, s string) (uint64, error) {
+func parseBytes(cmd *cobra.Command, s string) (uint64, error) {
 	if s == "" {
 		return 0, nil
 	}
@@ -48,8 +52,7 @@ func ParseBytes(cmd *cobra.Command, s string) (uint64, error) {
 	return n, nil
 }
 
-// WholeBlocks rounds a volume's size up to whole blocks. It says if it has rounded, and
-// calls NoteDecimal.
+// WholeBlocks rounds a volume's size up to whole blocks, and says so if it has rounded.
 func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
 	over := bytes % raid.BlockBytes
 	if over != 0 {
@@ -57,18 +60,7 @@ func WholeBlocks(cmd *cobra.Command, text string, bytes uint64) uint64 {
 		fmt.Fprintf(cmd.ErrOrStderr(), "--size %s was rounded up to %d bytes (%s), a multiple of 4KiB\n",
 			text, bytes, humanize.IBytes(bytes))
 	}
-	NoteDecimal(cmd, text, bytes)
 	return bytes
-}
-
-// NoteDecimal prints a note if the unit of a size is one that other tools read as binary.
-func NoteDecimal(cmd *cobra.Command, text string, bytes uint64) {
-	if unit := config.DecimalUnit.FindStringSubmatchIndex(text); unit != nil {
-		binary := text[:unit[0]] + strings.ToUpper(text[unit[2]:unit[3]]) + "iB"
-		fmt.Fprintf(cmd.ErrOrStderr(),
-			"note: %s is a decimal size (%s); for what zfs, lvcreate and qemu-img mean, write %s\n",
-			text, humanize.IBytes(bytes), binary)
-	}
 }
 
 // Bandwidth is a flag for megabytes (1,000,000 bytes) per second. It also accepts a unit of bytes
@@ -94,7 +86,7 @@ func (b *Bandwidth) Set(text string) error {
 	} else if m := bitsOrBytes.FindStringSubmatch(size); m != nil {
 		return fmt.Errorf("this could mean bits or bytes: write %sbit or %[1]sB", m[1])
 	}
-	n, err := config.ParseSize(size)
+	n, err := config.ParseSize(strings.TrimRight(size, "bB") + "B") // in a rate, M is decimal
 	if err != nil || !strings.ContainsFunc(size, unicode.IsLetter) {
 		return errors.New("write megabytes per second, as in 20, or add a unit, as in 20MiB or 100Mbit")
 	}

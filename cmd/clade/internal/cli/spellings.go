@@ -30,24 +30,12 @@ func AcceptSpellings(cmd *cobra.Command) {
 		case kind == "duration":
 			// Where the default is hours, a bare 24 does not mean seconds.
 			usual, _ := time.ParseDuration(f.DefValue)
-			f.Value = respelled{f.Value, func(text string) string {
-				if note := timetext.MonthNote(text); note != "" {
-					cmd.PrintErrf("warning: --%s %s\n", f.Name, note)
-				}
-				return goDuration(text, usual < time.Hour)
-			}}
+			f.Value = duration{f.Value, usual < time.Hour}
 			if f.DefValue == "0s" {
 				f.DefValue = "0" // which the help omits
 			} else if usual > 0 {
 				f.DefValue = config.Duration(usual).String()
 			}
-		case kind == "size":
-			f.Value = respelled{f.Value, func(text string) string {
-				if bytes, err := config.ParseSize(text); err == nil {
-					NoteDecimal(cmd, text, bytes)
-				}
-				return text
-			}}
 		case integerType.MatchString(kind):
 			f.Value = respelled{f.Value, wholeNumber}
 		case kind == "string" && slices.Contains(choiceFlags, f.Name):
@@ -88,6 +76,19 @@ func wholeNumber(text string) string {
 	}
 	n, _, _ := humanize.ParseSI(strings.Replace(text, "K", "k", 1)) // the pattern has checked it
 	return strconv.FormatFloat(n, 'f', 0, 64)
+}
+
+// duration is respelled for durations.
+type duration struct {
+	pflag.Value
+	bareIsSeconds bool
+}
+
+func (d duration) Set(text string) error {
+	if err := timetext.RefuseMonth(text); err != nil {
+		return err
+	}
+	return d.Value.Set(goDuration(text, d.bareIsSeconds))
 }
 
 func goDuration(text string, bareIsSeconds bool) string {

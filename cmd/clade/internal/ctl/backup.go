@@ -228,14 +228,14 @@ func (f *backupSource) configFromCluster(ctx context.Context, t *Target) (config
 }
 
 // find returns the readable backup that a query selects.
-func (c *catalog) find(q backup.Query, warn func(string)) (backup.Backup, error) {
+func (c *catalog) find(cmd *cobra.Command, q backup.Query, warn func(string)) (backup.Backup, error) {
 	b, err := backup.Find(c.series, q)
-	selection := func(q backup.Query) []string {
+	selection := func(q backup.Query) string {
 		found, _ := backup.Find(c.series, q) // finding none is a result too
-		return []string{found.Series, found.Run}
+		return found.Series + "/" + found.Run
 	}
-	if text := zoneWarning(q, time.Now(), selection); text != "" {
-		warn(text)
+	if err := refuseZonelessQuery(cmd, q, selection); err != nil {
+		return b, err
 	}
 	if refusal.CodeOf(err) == refusal.NotFound {
 		err = cmp.Or(c.renamed(q), err)

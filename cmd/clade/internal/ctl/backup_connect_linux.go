@@ -63,7 +63,7 @@ func (f *backupConnectFlags) connectDevice(cmd *cobra.Command, env *commandEnv, 
 		return err
 	}
 	defer env.node.backups().reportDamage(cmd, c)
-	b, err := c.find(f.query, func(text string) { warn(cmd, text) })
+	b, err := c.find(cmd, f.query, func(text string) { warn(cmd, text) })
 	if err != nil {
 		return err
 	}

@@ -18,7 +18,7 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
-const salvageUsage = "skip damaged data, and list the ranges that are missing"
+const salvageUsage = "skip damaged data, and list the missing ranges; if there are any, exit with 1"
 
 func printGaps(w io.Writer, r restore.Result) {
 	if len(r.Gaps) > 0 {
@@ -68,7 +68,7 @@ func (f *extractFlags) extract(cmd *cobra.Command, env *commandEnv, source, file
 		return err
 	}
 	defer env.node.backups().reportDamage(cmd, c)
-	b, err := c.find(f.query, func(text string) { warn(cmd, text) })
+	b, err := c.find(cmd, f.query, func(text string) { warn(cmd, text) })
 	if err != nil {
 		return err
 	}
@@ -95,10 +95,22 @@ func (f *extractFlags) extract(cmd *cobra.Command, env *commandEnv, source, file
 	} else if err != nil {
 		return fmt.Errorf("%s was not written: %w", file, err)
 	}
-	return env.out.print(cmd, out, func(w io.Writer) {
+	err = env.out.print(cmd, out, func(w io.Writer) {
 		fmt.Fprintf(w, "extracted %s@%s to %s (%s)\n", out.Source, out.Time, file, humanize.IBytes(out.SizeBytes))
 		printGaps(w, out)
 	})
+	return cmp.Or(err, incomplete(out))
+}
+
+// incomplete returns an error if a salvage has left gaps, so that no script takes it for a success.
+func incomplete(results ...restore.Result) error {
+	for _, r := range results {
+		if len(r.Gaps) > 0 {
+			return refusal.Fail(refusal.Failed, "Check its file system before you use it.",
+				"%s was salvaged, but lacks data", r.Name+r.File)
+		}
+	}
+	return nil
 }
 
 // writeImage gives a file its name only after fill has succeeded.

@@ -119,7 +119,7 @@ of a directory that every node has mounted. The bucket must exist.
 If the key file does not exist, a new key is written to it. Keep a copy off site: no
 backup can be restored without it. The cluster stores the key and the credentials.
 If the key file exists but the repository does not, the location may be wrong. The command
-then warns, and asks at a terminal, unless --create is given.
+then refuses, unless --create is given.
 
 This command and all backup agents test the repository. If no agent can use it, it is not
 added.`,
@@ -139,7 +139,7 @@ added.`,
 		},
 	})
 	cmd.Flags().StringVar(&keyFile, "key-file", "", "file with the encryption key; created if it does not exist")
-	cmd.Flags().Bool("create", false, "create a new repository with an existing key, without a warning")
+	cmd.Flags().Bool("create", false, "create a new repository with an existing key")
 	return env.repeat.addFlag(cmd)
 }
 
@@ -199,17 +199,19 @@ func addRepository(cmd *cobra.Command, env *commandEnv, spec api.BackupRepositor
 	})
 }
 
-// initRepository opens or creates a repository. A saved key usually belongs to an existing one, but
-// scripts also bring their own keys for new repositories.
+// initRepository opens or creates a repository. A saved key usually belongs to an existing one,
+// so a missing repository may be a missing mount.
 func initRepository(cmd *cobra.Command, config backup.Config, keyFile string, confirm *confirmation) (
 	key string, created bool, err error) {
 	answered := sync.OnceFunc(cli.SayIfSlow(cmd.ErrOrStderr(), "waiting for "+config.URL))
 	defer answered()
 	return backup.InitAsking(cmd.Context(), config, keyFile, func(missing error) error {
 		answered()
-		warn(cmd, fmt.Sprintf("the key file %s exists, but %v. If you want a new repository, --create omits this "+
-			"warning", keyFile, missing))
-		return cli.Confirm(cmd, !confirm.asks(cmd), "This creates a new, empty repository.")
+		if confirm.yes {
+			return nil
+		}
+		return refusal.Fail(refusal.Refused, "Check the URL and the mount. To create a new repository with that key: "+
+			cli.With(cmd, "--create"), "the key file %s exists, but %v", keyFile, missing)
 	})
 }
 

@@ -179,7 +179,7 @@ func (f *restoreFlags) jobs(cmd *cobra.Command, from *catalog, note func(string)
 	if f.many() {
 		return f.siteJobs(cmd, from.series, note)
 	}
-	b, err := from.find(f.query, note)
+	b, err := from.find(cmd, f.query, note)
 	if err != nil {
 		return nil, err
 	}
@@ -194,16 +194,15 @@ func (f *restoreFlags) jobs(cmd *cobra.Command, from *catalog, note func(string)
 func (f *restoreFlags) siteJobs(cmd *cobra.Command, all []backup.Series, note func(string)) (
 	jobs []*restore.Job, _ error) {
 	since := f.since.first
-	runs := func(q backup.Query, since time.Time) []string {
+	runs := func(q backup.Query, since time.Time) string {
 		chosen, _, _ := backup.Site(all, q, since) // finding none is a result too
-		return cli.Texts(chosen, func(c backup.Choice) string { return c.Run })
+		return strings.Join(cli.Texts(chosen, func(c backup.Choice) string { return c.Run }), " ")
 	}
-	if text := zoneWarning(f.query, time.Now(), func(q backup.Query) []string { return runs(q, since) }); text != "" {
-		note(text)
-	}
-	local, differs := localReading(f.since.text, time.Now())
-	if differs && !slices.Equal(runs(f.query, since), runs(f.query, local.First)) {
-		note(zonelessNote(f.since.text, "select something else", local.First))
+	err := cmp.Or(refuseZonelessQuery(cmd, f.query, func(q backup.Query) string { return runs(q, since) }),
+		typedTime{"since", f.since.text, spanStart}.refuseZoneless(cmd, time.Now(),
+			func(since time.Time) string { return runs(f.query, since) }))
+	if err != nil {
+		return nil, err
 	}
 	chosen, notes, err := backup.Site(all, f.query, since)
 	if err != nil && f.prefix == "" {
@@ -268,7 +267,7 @@ func (f *restoreFlags) run(cmd *cobra.Command, plan *restore.Plan, from *catalog
 	if ofJobs := f.failure(plan.Jobs); ofJobs != nil && failure != nil {
 		return errors.Join(ofJobs, failure)
 	}
-	return cmp.Or(f.failure(plan.Jobs), failure, err)
+	return cmp.Or(f.failure(plan.Jobs), failure, err, incomplete(out.done...))
 }
 
 // explain words the errors of requests to the node, unless the restore has done so.

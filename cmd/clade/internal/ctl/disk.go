@@ -130,7 +130,7 @@ func (f *deviceFlags) parse(cmd *cobra.Command, t *Target, path string) (err err
 			return refusal.Fail(refusal.Usage, "", "%w", err)
 		}
 	}
-	f.SizeBytes, err = cli.ParseSize(cmd, f.size)
+	f.SizeBytes, err = cli.ParseSize(cmd, "size", f.size)
 	return err
 }
 

@@ -9,7 +9,6 @@ import (
 	"strings"
 
 	"github.com/spf13/cobra"
-	"github.com/spf13/pflag"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/local/diskformat"
@@ -98,26 +97,7 @@ func SayDestroy(cmd *cobra.Command, args []string, err error) error {
 
 // typed returns a command line as it was given, with what it destroys.
 func typed(cmd *cobra.Command, args, destroy []string) string {
-	var line []any
-	for _, word := range slices.Concat(strings.Fields(cmd.CommandPath())[1:], args) {
-		line = append(line, word)
-	}
-	cmd.Flags().Visit(func(f *pflag.Flag) {
-		list, many := f.Value.(pflag.SliceValue)
-		switch {
-		case f.Name == "destroy": // of another disk
-			destroy = slices.Concat(list.GetSlice(), destroy)
-		case f.Value.Type() == "bool" && f.Value.String() == "true":
-			line = append(line, "--"+f.Name)
-		case f.Value.Type() == "bool": // a separate value would be read as an argument
-			line = append(line, "--"+f.Name+"=false")
-		case many:
-			for _, v := range list.GetSlice() {
-				line = append(line, "--"+f.Name, v)
-			}
-		default:
-			line = append(line, "--"+f.Name, f.Value.String())
-		}
-	})
+	others, _ := cmd.Flags().GetStringSlice("destroy") // of another disk
+	line, destroy := cli.Words(cmd, args, "destroy"), slices.Concat(others, destroy)
 	return refusal.Command(append(line, "--destroy", strings.Join(destroy, ","))...)
 }

@@ -6,6 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/admin/service"
+	"clade/cluster/local/config"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 )
@@ -18,6 +19,7 @@ func FuzzVolumeFlags(f *testing.F) {
 		flags := createFlags{slot: slot, size: size, layout: layout, unit: unit, extent: extent, domain: "node", disks: []uint{disk}}
 		cmd := &cobra.Command{Use: "create"}
 		cmd.Flags().Int("slot", slot, "")
+		cmd.Flags().String("size", size, "")
 		cmd.Flag("slot").Changed, flags.name = true, "db"
 		c, err := flags.spec(cmd)
 		if err != nil || service.CheckVolumeSpec(c) != nil {
@@ -27,7 +29,7 @@ func FuzzVolumeFlags(f *testing.F) {
 			c.SizeBytes%4096 != 0 {
 			t.Fatalf("slot %d and disk %d became %+v", slot, disk, c)
 		}
-		want, err := cli.ParseSize(&cobra.Command{}, extent)
+		want, err := cli.ParseAligned(&cobra.Command{}, extent, config.MultipleOf(1<<20))
 		if err != nil || c.ExtentBytes != want {
 			t.Fatalf("extent %q became %d bytes", extent, c.ExtentBytes)
 		}

@@ -2,9 +2,6 @@ package ctl
 
 import (
 	"errors"
-	"fmt"
-	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,23 +10,21 @@ import (
 	"clade/cmd/clade/internal/cli"
 )
 
-// A guard protects a change that scripts have always made without --yes. So it asks only at a
-// terminal, and only if something would be lost.
+// A guard protects a change that is usually harmless. It needs a confirmation only if something
+// would be lost.
 
-// guard has a loss confirmed at a terminal, and otherwise warns of it. An empty text is no loss.
+// guard asks about a loss at a terminal, and otherwise needs --yes. An empty text is no loss.
 func (f *confirmation) guard(cmd *cobra.Command, loss string) error {
 	switch {
 	case loss == "":
 		return nil
-	case !f.asks(cmd):
+	case f.yes:
 		warn(cmd, loss)
 		return nil
+	case atTerminal(cmd.InOrStdin()):
+		return cli.Confirm(cmd, false, "%s", cli.Wrap(loss, "  ", cli.Columns))
 	}
-	return cli.Confirm(cmd, false, "%s", cli.Wrap(loss, "  ", cli.Columns))
-}
-
-func (f *confirmation) asks(cmd *cobra.Command) bool {
-	return !f.yes && !f.dryRun && atTerminal(cmd.InOrStdin())
+	return refusal.Fail(refusal.Refused, "To confirm: "+cli.With(cmd, "--yes"), "%s Nothing was changed.", loss)
 }
 
 // guarded makes a change, unless this is a dry run or its loss is not confirmed.
@@ -43,22 +38,11 @@ func (f *confirmation) guarded(cmd *cobra.Command, env *commandEnv, preview func
 		return env.out.dryRun(cmd, planned)
 	case err == nil:
 		err = f.guard(cmd, planned.Loss)
-	case !f.dryRun && !f.asks(cmd) && !silent:
-		err = nil // a script gets the outcome of the change itself, which may succeed where its preview has not
+	case f.yes && !f.dryRun && !silent:
+		err = nil // the change may succeed where its preview has not
 	}
 	if err != nil {
 		return noAnswerIsUnreachable(err) // nothing has been changed
 	}
 	return change()
-}
-
-// guardUnit guards a size that is so small that its unit was probably forgotten.
-func (f *confirmation) guardUnit(cmd *cobra.Command, size string) error {
-	const usualBytes = 1 << 20
-	n, err := strconv.ParseUint(strings.TrimSpace(size), 10, 64)
-	if err != nil || n == 0 || n >= usualBytes {
-		return nil
-	}
-	const format = "--size %d has no unit, so it means %[1]d bytes. For gibibytes, write %[1]dGiB."
-	return f.guard(cmd, fmt.Sprintf(format, n))
 }

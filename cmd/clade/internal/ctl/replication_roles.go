@@ -150,7 +150,7 @@ replicas whose replication had been stopped, and also works after 'clade peer re
 	cmd.Flags().StringVar(&opt.At, "at", "",
 		"with --force: the snapshot to promote (see clade snapshot list, or group snapshots)")
 	cmd.Flags().StringVar(&opt.Before, "before", "",
-		"with --force: go back to this time or age, as in 14:30 or 6h; without a zone, it is UTC")
+		"with --force: go back to this time or age, as in 14:30+02:00 or 6h")
 	cmd.Flags().BoolVar(&opt.Schedule, "schedule", false, "also schedule snapshots, with the replica's retention")
 	return cmd
 }
@@ -178,8 +178,12 @@ func readPointFlags(cmd *cobra.Command, opt *api.PromoteOptions) error {
 	case !opt.Force:
 		return cli.WrongUsage(cmd, "--before discards later writes, so it needs --force")
 	}
-	if local, differs := localReading(opt.Before, time.Now()); differs {
-		warn(cmd, zonelessNote(opt.Before, "go back to another time", local.First))
+	typed := typedTime{"before", opt.Before, spanStart}
+	if given("at") {
+		typed.flag = "at"
+	}
+	if err := typed.refuseZoneless(cmd, time.Now(), timetext.UTC); err != nil {
+		return err
 	}
 	// An age must not move between the preview and the change.
 	opt.Before = before.First.Format(time.RFC3339Nano)

@@ -68,8 +68,8 @@ func tokenCreateCommand(env *commandEnv) *cobra.Command {
 				if !end.After(now) {
 					return cli.WrongUsage(cmd, "--expires %q: write a time, as in 90d, or a future date", expires)
 				}
-				if note := timetext.MonthNote(expires); note != "" {
-					warn(cmd, "--expires "+note)
+				if err := timetext.RefuseMonth(expires); err != nil {
+					return cli.WrongUsage(cmd, "--expires %w", err)
 				}
 				spec.ExpiresMs = end.UnixMilli()
 			}

@@ -98,9 +98,6 @@ immediately, without copying, see clade volume clone.`,
 			if err != nil {
 				return err
 			}
-			if err := (&confirmation{dryRun: dryRun}).guardUnit(cmd, f.size); err != nil {
-				return err
-			}
 			spec.DryRun = dryRun
 			v, err := requestVolume(cmd.Context(), env, spec)
 			if err != nil {
@@ -196,7 +193,7 @@ func (f *createFlags) spec(cmd *cobra.Command) (spec api.VolumeSpec, err error) 
 	if err := f.access.enter(cmd, &spec); err != nil {
 		return spec, err
 	}
-	size, errSize := cli.ParseBytes(cmd, f.size)
+	size, errSize := cli.ParseSize(cmd, "size", f.size)
 	unit, errUnit := cli.ParseAligned(cmd, f.unit, config.PowerOfTwo)
 	extent, errExtent := cli.ParseAligned(cmd, f.extent, config.MultipleOf(1<<20))
 	if err := cmp.Or(errSize, errUnit, errExtent); err != nil {

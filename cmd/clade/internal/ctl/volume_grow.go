@@ -31,11 +31,11 @@ request, and can then use it: on Linux, run aoe-revalidate e7.1, then grow the f
 system. To cancel a growth in progress, give the volume's current size.
 
 A volume cannot shrink. If a thin volume would exceed the cluster's capacity, the command
-asks at a terminal, and otherwise warns.`,
+asks for confirmation.`,
 		Example: "  clade volume grow e7.1 --size 20GiB\n  clade volume grow e7.1 --size +10GiB --disks 4,5,6",
 		RunE: about(env, findVolume, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
 			v *report.VolumeStatus) error {
-			bytes, err := cli.ParseBytes(cmd, strings.TrimPrefix(size, "+"))
+			bytes, err := cli.ParseSize(cmd, "size", strings.TrimPrefix(size, "+"))
 			switch {
 			case err != nil:
 				return err
@@ -45,9 +45,6 @@ asks at a terminal, and otherwise warns.`,
 			bytes = cli.WholeBlocks(cmd, size, bytes)
 			on, err := diskIDs(cmd, disks)
 			if err != nil {
-				return err
-			}
-			if err := confirm.guardUnit(cmd, strings.TrimPrefix(size, "+")); err != nil {
 				return err
 			}
 			relative, total := strings.HasPrefix(size, "+"), bytes
@@ -184,6 +181,6 @@ func (g grower) await(v *report.VolumeStatus, bytes uint64) error {
 		code, next = refusal.Refused, "It continues automatically once that is resolved: see clade status."
 	}
 	return refusal.Fail(code, next+" To cancel it: "+refusal.Command("volume", "grow", v.Address,
-		"--size", v.SizeBytes),
+		"--size", fmt.Sprint(v.SizeBytes, "B")),
 		"volume %s is still growing to %s: %s", named(v), humanize.IBytes(bytes), op.Message)
 }

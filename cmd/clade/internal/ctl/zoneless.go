@@ -1,42 +1,50 @@
 package ctl
 
 import (
-	"fmt"
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"clade/cluster/backup"
+	"clade/cluster/refusal"
 	"clade/cluster/timetext"
+	"clade/cmd/clade/internal/cli"
 )
 
-// Restores and promotions read a time without a zone as UTC, and scripts rely on that. People tend
-// to mean their own zone, so these commands say when that makes a difference.
-
-// localReading returns what a text means in the zone of now, and whether that is not its
-// meaning in UTC.
-func localReading(text string, now time.Time) (local timetext.Span, differs bool) {
-	local, err := timetext.Parse(text, now)
-	if err != nil || !local.Zoneless {
-		return local, false
-	}
-	inUTC, err := timetext.Parse(text, now.UTC())
-	return local, err == nil && !local.First.Equal(inUTC.First)
+// typedTime is a time in a command line: the value of a flag, or else the end of VOLUME@TIME.
+type typedTime struct {
+	flag, text string
+	limit      func(timetext.Span) time.Time // the instant that the command uses
 }
 
-func zonelessNote(text, otherwise string, local time.Time) string {
-	return fmt.Sprintf("%q has no time zone, so it is read as UTC. In the local time zone it would %s. "+
-		"For that, write %s", text, otherwise, timetext.Exact(local))
+func spanStart(s timetext.Span) time.Time { return s.First }
+func spanEnd(s timetext.Span) time.Time   { return s.Last }
+
+// refuseZoneless returns an error if the time has no zone, and selects something else in UTC, as
+// the cluster reads it, than in the zone of now, as people mean it.
+func (x typedTime) refuseZoneless(cmd *cobra.Command, now time.Time, selection func(time.Time) string) error {
+	inUTC, err := timetext.Parse(x.text, now.UTC())
+	if err != nil || !inUTC.Zoneless {
+		return nil
+	}
+	local, _ := timetext.Readings(x.text, now) // the text is valid
+	selected := selection(x.limit(inUTC))
+	if !slices.ContainsFunc(local, func(s timetext.Span) bool { return selection(x.limit(s)) != selected }) {
+		return nil
+	}
+	command := func(s timetext.Span) string { return cli.Replacing(cmd, x.flag, x.text, timetext.Exact(x.limit(s))) }
+	return refusal.Fail(refusal.Refused, "In this machine's zone: "+strings.Join(cli.Texts(local, command), "\nOr: ")+
+		"\nIn UTC: "+command(inUTC), "%q has no time zone, and the result depends on it", x.text)
 }
 
-// zoneWarning returns a warning if a query would select other backups in the zone of now.
-func zoneWarning(q backup.Query, now time.Time, selection func(backup.Query) []string) string {
-	local, differs := localReading(q.Time, now)
-	inLocalZone := q
-	inLocalZone.Time = timetext.Exact(local.Last)
-	if !differs || slices.Equal(selection(q), selection(inLocalZone)) {
-		return ""
-	}
-	return zonelessNote(q.Time, "select something else", local.Last)
+// refuseZonelessQuery is refuseZoneless for the time of a query for backups.
+func refuseZonelessQuery(cmd *cobra.Command, q backup.Query, selection func(backup.Query) string) error {
+	return typedTime{"at", q.Time, spanEnd}.refuseZoneless(cmd, time.Now(), func(t time.Time) string {
+		q.Time = timetext.Exact(t)
+		return selection(q)
+	})
 }
 
 // onlyBackupAt returns the index of the one backup that a printed time stands for, or -1. A

@@ -1,30 +1,42 @@
 package ctl
 
 import (
+	"errors"
+	"fmt"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
+	"github.com/spf13/cobra"
+
 	"clade/cluster/backup"
+	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 )
 
-func TestATimeWithoutAZoneIsReportedIfTheZoneMatters(t *testing.T) {
-	now := time.Date(2026, 3, 5, 12, 0, 0, 0, time.FixedZone("", 9*3600))
-	taken := time.Date(2026, 3, 1, 10, 0, 0, 0, time.UTC)
-	selection := func(q backup.Query) []string {
-		if limit, _ := backup.ParseTime(q.Time); limit.Before(taken) {
-			return nil
-		}
-		return []string{"the backup"}
+func TestATimeWithoutAZoneIsRefusedIfTheZoneMatters(t *testing.T) {
+	berlin, err := timetext.LoadZone("Europe/Berlin")
+	if err != nil {
+		t.Fatal(err)
 	}
-	for text, want := range map[string]string{
-		"2026-03-01 14:30": "write 2026-03-01T14:30:59.999+09:00", "2026-03-01 19:30": "", "2026-03-01T14:30Z": "",
-		"2026-03-01": "", "6h": "", "": "",
+	taken := time.Date(2026, 10, 25, 1, 0, 0, 0, time.UTC) // when the clocks go back from 03:00 to 02:00
+	selection := func(limit time.Time) string { return fmt.Sprint(limit.Before(taken)) }
+	for text, want := range map[string][]string{
+		"2026-10-25 01:30": {"db@2026-10-25T01:30:59.999+02:00", "db@2026-10-25T01:30:59.999Z"},
+		"2026-10-25 02:30": {"02:30:59.999+02:00", "02:30:59.999+01:00", "02:30:59.999Z"},
+		"2026-10-25 03:30": nil, "2026-10-25 00:30": nil, "2026-10-25T01:30Z": nil, "2026-10-25": nil,
+		"6h": nil, "": nil,
 	} {
-		got := zoneWarning(backup.Query{Time: text}, now, selection)
-		if !strings.HasSuffix(got, want) || (got == "") != (want == "") {
-			t.Errorf("%q: %q", text, got)
+		cmd := &cobra.Command{Use: "restore"}
+		if err := cmd.ParseFlags([]string{"db@" + text}); err != nil {
+			t.Fatal(err)
+		}
+		err := typedTime{"at", text, spanEnd}.refuseZoneless(cmd, taken.AddDate(0, 0, 9).In(berlin), selection)
+		refused, _ := errors.AsType[*refusal.Failure](err)
+		if (refused == nil) != (want == nil) ||
+			slices.ContainsFunc(want, func(spelling string) bool { return !strings.Contains(refused.Next, spelling) }) {
+			t.Errorf("%q: %#v", text, refused)
 		}
 	}
 }

@@ -4,11 +4,9 @@ import (
 	"math"
 	"testing"
 
-	"github.com/spf13/cobra"
-
 	"clade/cluster/core/volref"
 	"clade/cluster/host/machine"
-	"clade/cmd/clade/internal/cli"
+	"clade/cluster/local/config"
 )
 
 // FuzzValues feeds arbitrary text to the parsers of the initiator commands' arguments.
@@ -30,7 +28,7 @@ func FuzzValues(f *testing.F) {
 		if n, err := parseBytes("chunk", s); err == nil && n < 0 {
 			t.Fatalf("%q became %d", s, n)
 		}
-		if n, err := cli.ParseSize(&cobra.Command{}, s); err == nil && n == math.MaxUint64 {
+		if n, err := config.ParseSize(s); err == nil && n == math.MaxUint64 {
 			t.Fatalf("%q overflowed", s)
 		}
 	})

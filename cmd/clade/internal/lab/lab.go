@@ -105,7 +105,7 @@ func (o *labOptions) upCommand() *cobra.Command {
 			if !cmd.Flags().Changed("san-paths") {
 				spec.SANPaths = 0
 			}
-			bytes, err := cli.ParseBytes(cmd, size)
+			bytes, err := cli.ParseSize(cmd, "size", size)
 			if err != nil {
 				return fmt.Errorf("--size: %w", err)
 			}

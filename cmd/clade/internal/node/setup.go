@@ -142,7 +142,7 @@ func (f *nodeFlags) config(cmd *cobra.Command) (config.Config, error) {
 	if err != nil {
 		return c, cli.WrongUsage(cmd, "%s", refusal.ForPeople(err.Error()))
 	}
-	if f.diskBytes, err = cli.ParseSize(cmd, f.diskSize); err != nil {
+	if f.diskBytes, err = cli.ParseSize(cmd, "disk-size", f.diskSize); err != nil {
 		return c, err
 	}
 	for i, d := range f.disks {
