@@ -118,6 +118,8 @@ func (*VolumeCommand) CommandType() string { return "volume" }
 
 func (c *VolumeCommand) needs() Capability {
 	switch {
+	case c.Filled != raid.Watermark{}:
+		return CapFilled
 	case c.Kind == raid.CmdSalvaged || c.ParityFrom != 0 || c.Contradicted:
 		return CapSalvage
 	case c.Floor != raid.Floor{} || len(c.RewindTo) > 0:

@@ -72,6 +72,8 @@ type VolumeCommand struct {
 	Places Places `json:"places,omitzero"` // Unsure: from the newest in-sync list; feature level 9
 
 	Copied uint32 `json:"copied,omitempty"` // Copied: regions of the destination shards that are full
+	// Filled is for a Copied that completes the copy: see Member.Filled. Level 17.
+	Filled Watermark `json:"filled,omitzero"`
 
 	// Rewind makes an Activate carry out the requested rewind, and a Release cancel it. Level 12.
 	Rewind bool `json:"rewind,omitempty"`
@@ -136,7 +138,7 @@ func (v *Volume) Apply(c VolumeCommand) (*Volume, error) {
 	case CmdHistTrim:
 		return v.trim(c.Upto)
 	case CmdCopied:
-		return v.copied(c.Copied)
+		return v.copied(c.Copied, c.Filled)
 	}
 	n := v.Clone()
 	n.Ver++

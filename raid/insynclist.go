@@ -116,6 +116,7 @@ func (v *Volume) Refound(f Found) *Volume {
 	n := v.Clone()
 	n.Unsure, n.Forced, n.Active = true, f.Accepted, false
 	n.Contradicted = false
+	n.FilledFrom = 0 // the old state may have missed the end of a migration
 	n.Owner, n.OwnerTerm, n.Released = 0, 0, 0
 	n.RewindTo, n.Salvage, n.Fork = nil, false, Fork{}
 	// A disk of a lost recovery must not appear to belong to a later recovery.

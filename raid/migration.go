@@ -160,7 +160,7 @@ func (v *Volume) HadDiskIn(d DiskID, e Epoch) bool {
 // copied applies the Copied command: n regions of the destination shards are full. The count falls
 // when a region has to be copied again. In a layout change it may also stay the same, which
 // invalidates an earlier proposal.
-func (v *Volume) copied(n uint32) (*Volume, error) {
+func (v *Volume) copied(n uint32, filled Watermark) (*Volume, error) {
 	if len(v.Dests) == 0 || v.Swapped || n > v.DestRegions() {
 		return nil, ErrSet
 	}
@@ -172,7 +172,31 @@ func (v *Volume) copied(n uint32) (*Volume, error) {
 	c := v.Clone()
 	c.Copied = n
 	c.Ver++
+	if filled != (Watermark{}) {
+		c.FilledFrom = cmp.Or(v.FilledFrom, v.Moved+1)
+		dests := DestDisks(v.Dests)
+		for i := range c.Members {
+			if dests.Has(c.Members[i].Disk) {
+				c.Members[i].Filled = filled
+			}
+		}
+	}
 	return c, nil
+}
+
+// UndatedMoves returns the generation of the last cutover that Member.Filled does not cover.
+func (v *Volume) UndatedMoves() uint64 {
+	if v.FilledFrom == 0 {
+		return v.Moved
+	}
+	return v.FilledFrom - 1
+}
+
+// HasMigrated reports whether disk d had received all its migrated shards when it stored a list.
+// The disk may have missed cutovers that brought it nothing, or whose copy it had completed.
+func (v *Volume) HasMigrated(d DiskID, list *InSyncList) bool {
+	moved := list.Places.Moved
+	return moved == v.Moved || (moved >= v.UndatedMoves() && moved < v.Moved && !v.Member(d).Filled.Above(0, list))
 }
 
 // DestOnlyDisks returns the disks that hold only destination shards. They count as in sync, but

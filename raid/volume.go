@@ -53,6 +53,10 @@ type Member struct {
 	Watermark Watermark `json:"watermark,omitzero"`
 	// FloorMs is Floor.AtMs when a takeover left the disk out; 0: unknown. Feature level 15.
 	FloorMs int64 `json:"floor_ms,omitempty"`
+
+	// Filled is the first in-sync list after the last migration to this disk had copied all data.
+	// Feature level 17.
+	Filled Watermark `json:"filled,omitzero"`
 }
 
 // Volume is the part of a volume's replicated state that the data path obeys (A.1). It is immutable once the data path has it: the control plane
@@ -108,6 +112,9 @@ type Volume struct {
 	Dests  []DestShard `json:"twins,omitempty"`
 	Copied uint32      `json:"copied,omitempty"` // regions of Dests that are full, see DestRegions
 	Moved  uint64      `json:"moved,omitempty"`  // generation of the shards of the last cutover
+	// FilledFrom is the lowest generation of a migration that Member.Filled covers; 0: none does.
+	// Feature level 17.
+	FilledFrom uint64 `json:"filled_from,omitempty"`
 	// Swapped: this epoch begins with the cutover, so Dests are the old shards until Activate.
 	Swapped bool `json:"swapped,omitempty"`
 

@@ -50,7 +50,7 @@ func (n *Node) surveyStep(r wire.AdminRequest) {
 	if complete {
 		reply := survey.reply(v)
 		if s.Has(membership.CapSalvage) && survey.needsSalvage(v, reply.Rewind.Disks) {
-			reply.Rewind.Salvage = owner.PlanSalvage(v.Data, survey.reports)
+			reply.Rewind.Salvage = owner.PlanSalvage(v.Data, s.Floor(r.Vol), survey.reports)
 		}
 		n.adminEnd(r, reply)
 	}

@@ -167,6 +167,9 @@ func (n *Node) checkOwners(vols volumes) {
 			if s.Has(membership.CapSalvage) {
 				v.Owner.AllowSalvage()
 			}
+			if s.Has(membership.CapFilled) {
+				v.Owner.RecordFills()
+			}
 		}
 	}
 }

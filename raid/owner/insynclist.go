@@ -28,6 +28,7 @@ type inSyncLists struct {
 	aging         bool                 // see stepIfDue
 	places        bool                 // lists also record the placement of the shards
 	watermarks    bool                 // see RecordWatermarks
+	fills         bool                 // see RecordFills
 	stepsOwed     uint64               // steps that the list needs before a disk is named: see outdate
 	steppedAt     raid.Seq             // commit point at the last step
 	beatNs        int64                // when the next step is due; 0: none is planned

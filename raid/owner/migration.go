@@ -31,7 +31,8 @@ import (
 //     was copied (T1).
 //   - The progress in Raft, Volume.Copied, counts only regions whose Fill was acknowledged. The
 //     next owner continues there, and a Fill in flight may be lost (T2).
-//   - There is no cutover before all regions are copied (T3).
+//   - There is no cutover before all regions are copied (T3), nor while the volume depends on a copy
+//     that a volatile cache may lose (cutover.go).
 //   - A disk that has missed batches resyncs its destination shards like its other shards (T4).
 //   - A region that cannot be read or reconstructed is retried forever, and its source stays.
 //     Nothing is marked as lost in order to finish. No migration is cancelled while the volume has
@@ -83,6 +84,7 @@ type migrator struct {
 	table        regionTable
 
 	proposedNs int64 // when the progress was last proposed
+	settling   settling
 
 	recoder *recoder // copies instead if the layout changes; destinations is then nil
 }
@@ -152,7 +154,9 @@ func (m *migrator) status() (s raid.MoveStatus) {
 // progressDue returns the progress, and whether to propose it now. The progress falls when a region
 // has to be copied again.
 func (m *migrator) progressDue(v *raid.Volume, nowNs int64) (n uint32, ok bool) {
-	n = m.full()
+	if n = m.full(); n < m.ends[len(m.ends)-1] {
+		m.settling = settling{} // a region is copied again
+	}
 	return n, n < v.Copied || (n > v.Copied && (n == m.ends[len(m.ends)-1] || nowNs-m.proposedNs >= progressEveryNs))
 }
 
@@ -277,8 +281,10 @@ func (o *Owner) migrationStep() {
 		return
 	}
 	if n, ok := m.progressDue(o.v, o.now); ok && o.mayPropose() {
-		m.proposedNs = o.now
-		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
+		if command, news := o.copiedCommand(n); news {
+			m.proposedNs = o.now
+			o.propose(command)
+		}
 	}
 	for len(o.joins) == 0 && m.busy() < o.cfg.Scheduler.volumeWindow(o.cfg.ResyncWindow) {
 		r, ask := m.choose(o.now, o.v.Holes)

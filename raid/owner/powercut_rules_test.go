@@ -54,6 +54,9 @@ func TestHowATakeoverContinuesASalvage(t *testing.T) {
 	})
 }
 
+// oldWrites shows that the volume had data before the lost seconds.
+var oldWrites = raid.Floor{Epoch: 1, Steps: 1, Seq: 3}
+
 func TestWhenBadBlocksCallForASalvage(t *testing.T) {
 	var c takeoverCase
 	flawed := func() { c.salvages, c.disk[1].BadBlocks, c.disk[3].Damaged = true, true, true }
@@ -73,9 +76,10 @@ func TestWhenBadBlocksCallForASalvage(t *testing.T) {
 		}},
 		{"beside a blank disk", "[2] behind", func() {
 			c.salvages, c.disk[2].Damaged, c.disk[3] = true, true, &raid.Report{Damaged: true}
+			c.floor = oldWrites
 		}},
 		{"too few hold data", "wait", func() {
-			c.salvages, c.disk[1].Damaged = true, true
+			c.salvages, c.disk[1].Damaged, c.floor = true, true, oldWrites
 			c.disk[2], c.disk[3] = &raid.Report{Damaged: true}, &raid.Report{Damaged: true}
 		}},
 	})
@@ -90,6 +94,12 @@ func TestWhichDisksASalvageKeeps(t *testing.T) {
 		c.v.Extents[0].Shards[2].Disk = 4
 		c.v.Dests = []raid.DestShard{{Position: 2, Placement: raid.Placement{Disk: 3, Gen: 40}}}
 	}
+	missedCutover := func(filledSteps uint64) {
+		c.list(2, 4, 1, 2, 3)
+		c.v.Moved, c.v.FilledFrom, c.v.Member(3).Filled = 30, 1, raid.Watermark{Epoch: 2, Steps: filledSteps}
+		c.disk[3].InSyncList.Places.Extents = 1
+	}
+	lostEpoch := func() { c.v.Member(3).Since, c.disk[3].Damaged, c.disk[3].Applied = 3, true, 2 }
 	salvagedIn := func(e raid.Epoch) { c.v.Salvages, c.v.Member(1).Came, c.v.Member(2).Came = 1, e, e }
 	for _, x := range []takeoverRow{
 		{"all in-sync disks", all, func() {}},
@@ -117,13 +127,21 @@ func TestWhichDisksASalvageKeeps(t *testing.T) {
 		{"while another shard migrates", "[1 2 3] from 1", func() { added(); c.v.Dests = make([]raid.DestShard, 1) }},
 		{"or by an earlier salvage", without3, func() { added(); salvagedIn(2) }},
 		{"after an earlier salvage", "[1 2 3] from 1", func() { added(); salvagedIn(1) }},
-		{"and no list dates it", without3, func() { added(); c.disk[1].InSyncList, c.disk[2].InSyncList = nil, nil }},
+		{"before a floor", without3, func() { added(); c.floor = raid.Floor{Epoch: 2, Steps: 1, Seq: 5} }},
+		{"after the last floor", "[1 2 3] from 1", func() { added(); c.floor = oldWrites }},
+		{"before another shard migrated", "[1 2 3] from 1", func() { added(); c.v.Moved, c.v.FilledFrom = 30, 1 }},
+		{"an image from before a migration to another disk", all, func() { missedCutover(0) }},
+		{"to this disk, which had its copy", all, func() { missedCutover(4) }},
+		{"which was still copying", without3, func() { missedCutover(5) }},
+		{"and before an undated migration", without3, func() { missedCutover(0); c.v.FilledFrom = 10 }},
+		{"a disk that has lost only an epoch", all, lostEpoch},
+		{"and a batch", "[1 2 3] from 3", func() { lostEpoch(); c.batch(2, 4, 1) }},
 	} {
 		c.reset()
 		x.prepare()
 		c.decision()
 		got := "none"
-		if kept := salvageChoice(c.v, c.reports, c.v.RewindCandidates()); kept != nil {
+		if kept := salvageChoice(c.v, c.floor, c.reports, c.v.RewindCandidates()); kept != nil {
 			got = fmt.Sprint(kept.f, " from ", kept.parityFrom)
 		}
 		expect(t, x.name, got, x.want)

@@ -83,11 +83,14 @@ func (c *recoder) step(o *Owner) {
 	m := c.moves
 	n, due := m.progressDue(o.v, o.now)
 	if ((due && c.running) || n < c.claimed) && o.mayPropose() {
-		m.proposedNs, c.claimed = o.now, max(c.claimed, n)
+		reported := n
 		if !c.running {
-			n = min(n, o.v.Copied)
+			reported = min(n, o.v.Copied)
 		}
-		o.propose(raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n})
+		if command, news := o.copiedCommand(reported); news {
+			m.proposedNs, c.claimed = o.now, max(c.claimed, n)
+			o.propose(command)
+		}
 	}
 	window := max(o.cfg.Scheduler.volumeWindow(2*o.cfg.ResyncWindow)/c.code.K, 1)
 	for c.running && !o.cfg.Scheduler.Stopped && o.suspendedNs == 0 && len(o.joins) == 0 && len(c.jobs) < window {

@@ -38,7 +38,8 @@ func (f *fencing) decideRewind(v *raid.Volume, waitedNs, waitNs int64) (c *raid.
 	}
 	best, why := rewindChoice(v, f.reports, v.RewindTo.And(v.RewindCandidates()))
 	if v.Salvage {
-		best, why = salvageChoice(v, f.reports, v.RewindTo.And(v.RewindCandidates())), "too few disks hold data"
+		best = salvageChoice(v, f.floor, f.reports, v.RewindTo.And(v.RewindCandidates()))
+		why = "too few disks hold data"
 	}
 	if best == nil {
 		f.cancelsRewind = true
@@ -118,7 +119,7 @@ func rewindFlaw(v *raid.Volume, r diskReport) string {
 		return "has writes that the cluster metadata does not know"
 	case v.Member(r.disk).Restored(r.rep):
 		return "has lost writes in a restore or a power cut"
-	case list.Places.Moved != v.Moved:
+	case !v.HasMigrated(r.disk, list):
 		return "was dropped before the volume's data was migrated"
 	}
 	return ""

@@ -31,26 +31,26 @@ func (o *Owner) AllowSalvage() { o.fence.salvages = true }
 
 // PlanSalvage returns the disks whose data blocks a salvage would keep, by their replies to a
 // Fence, or nil if they are too few.
-func PlanSalvage(v *raid.Volume, reports map[raid.DiskID]*raid.Report) raid.DiskSet {
-	if c := salvageChoice(v, sortedReports(reports), v.RewindCandidates()); c != nil {
+func PlanSalvage(v *raid.Volume, floor raid.Floor, reports map[raid.DiskID]*raid.Report) raid.DiskSet {
+	if c := salvageChoice(v, floor, sortedReports(reports), v.RewindCandidates()); c != nil {
 		return c.f
 	}
 	return nil
 }
 
 // salvageChoice keeps all candidates that held the volume when the power failed.
-func salvageChoice(v *raid.Volume, reports []diskReport, candidates raid.DiskSet) *choice {
+func salvageChoice(v *raid.Volume, floor raid.Floor, reports []diskReport, candidates raid.DiskSet) *choice {
 	c := &choice{forced: true, end: knownCommitted(v, reports), parityFrom: noSeq}
 	newest := newestList(reports)
 	for _, r := range reports {
-		if r.gone || !candidates.Has(r.disk) || (r.blank() && !joinedJustBefore(v, r.disk, newest)) {
+		if r.gone || !candidates.Has(r.disk) || (r.blank() && !joinedJustBefore(v, r.disk, floor, newest)) {
 			continue
 		}
-		if list := r.rep.InSyncList; list != nil && list.Places.Extents > 0 && list.Places.Moved != v.Moved {
+		if list := r.rep.InSyncList; list != nil && list.Places.Extents > 0 && !v.HasMigrated(r.disk, list) {
 			continue // it may lack migrated shards, whose data is old
 		}
 		complete := r.rep.Commit
-		if r.rep.Damaged { // a Start may have raised its commit point since
+		if r.rep.Damaged && !lostOnlyLaterEpochs(v, reports, r) { // a Start may have raised its commit point since
 			complete = max(r.rep.Applied, r.rep.Base)
 		}
 		if m := v.Member(r.disk); !m.InSync {
@@ -81,20 +81,40 @@ func (r diskReport) leftJustBefore(newest *raid.InSyncList) bool {
 	return own != nil && own.In.Has(r.disk) && own.Epoch == newest.Epoch && own.Steps()+recentSteps >= newest.Steps()
 }
 
-// joinedJustBefore reports whether the volume grew onto a disk shortly before the newest list. Such
-// a disk may have lost its whole shard, which held only writes of the lost seconds.
-func joinedJustBefore(v *raid.Volume, d raid.DiskID, newest *raid.InSyncList) bool {
+// lostOnlyLaterEpochs reports whether a damaged disk is complete up to its commit point. It counts
+// as damaged because it lacks the fence of a later epoch, and no disk knows of a batch that it lacks.
+func lostOnlyLaterEpochs(v *raid.Volume, reports []diskReport, r diskReport) bool {
+	list := r.rep.InSyncList
+	if r.rep.Start >= v.Member(r.disk).Since || list == nil || list.Epoch != r.rep.Start || !list.In.Has(r.disk) {
+		return false
+	}
+	var witnesses []diskReport
+	for _, other := range reports {
+		if !other.gone {
+			rep := *other.rep
+			rep.Damaged = false // its evidence can only lead to more recomputing
+			witnesses = append(witnesses, diskReport{disk: other.disk, rep: &rep})
+		}
+	}
+	return !lacksCommitted(v, witnesses, r, r.rep.Commit)
+}
+
+// joinedJustBefore reports whether the volume was created on a disk, or grew onto it, in the lost
+// seconds. Such a disk may have lost its whole shard, which held only writes of that time. A floor
+// is older than the lost seconds, and so is an epoch with many steps.
+func joinedJustBefore(v *raid.Volume, d raid.DiskID, floor raid.Floor, newest *raid.InSyncList) bool {
 	m := v.Member(d)
-	migrated := slices.ContainsFunc(v.ShardsOn(d), func(s raid.ShardRef) bool { return s.Gen <= v.Moved })
+	undated := slices.ContainsFunc(v.ShardsOn(d), func(s raid.ShardRef) bool { return s.Gen <= v.UndatedMoves() })
 	migrating := raid.DestOnlyDisks(v.Dests, v.Extents).Has(d)
-	if newest == nil || !m.InSync || migrated || migrating {
+	if !m.InSync || undated || m.Filled.Steps > 0 || migrating {
 		return false // the disk came for older data
 	}
 	cameEarlier := func(other raid.Member) bool { return other.Came < m.Came }
 	if v.Salvages > 0 && !slices.ContainsFunc(v.Members, cameEarlier) {
 		return false // a salvage sets Came for all disks
 	}
-	return m.Came > newest.Epoch || (m.Came == newest.Epoch && newest.Steps() <= recentSteps)
+	stepped := newest != nil && newest.Epoch >= m.Came && newest.Steps() > recentSteps
+	return !stepped && (floor.Seq == 0 || floor.Epoch < m.Came)
 }
 
 // disksWhere returns the disks whose reports pass a test.
@@ -126,9 +146,9 @@ func (f *fencing) checkSources(v *raid.Volume, c *choice) error {
 
 // salvageable returns the in-sync disks that are damaged or have bad blocks, but that a salvage can
 // use. Status advises the salvage only if it can name a disk, so this includes the blank disks that
-// the volume has just grown onto.
+// the volume has just been created on, or has grown onto.
 func (f *fencing) salvageable(v *raid.Volume) raid.DiskSet {
-	salvage := salvageChoice(v, f.reports, v.RewindCandidates())
+	salvage := salvageChoice(v, f.floor, f.reports, v.RewindCandidates())
 	if !f.salvages || salvage == nil {
 		return nil
 	}

@@ -65,19 +65,20 @@ func TestALostGrowthIsSalvagedDuringAMigration(t *testing.T) {
 
 // A mirror on disks 1 and 2 has grown onto disks 3 and 4 in epoch 5, and those have lost all of it.
 func aSalvageKeepsOnlyNewBlankDisks(t testing.TB) {
-	salvageable := func(listEpoch Epoch, moved uint64) bool {
+	salvageable := func(listEpoch, floorEpoch Epoch, moved uint64) bool {
 		v := &Volume{Layout: mirrorLayout, Epoch: 7, LastActive: 6, Moved: moved,
 			Members: []Member{{Disk: 1, InSync: true}, {Disk: 2, InSync: true},
 				{Disk: 3, InSync: true, Came: 5}, {Disk: 4, InSync: true, Came: 5}},
 			Extents: []Extent{{Regions: 1, Shards: []Placement{{Disk: 1, Gen: 1}, {Disk: 2, Gen: 1}}},
 				{Regions: 1, Shards: []Placement{{Disk: 3, Gen: 2}, {Disk: 4, Gen: 2}}}}}
 		old := &Report{Start: listEpoch, Commit: 9, InSyncList: &InSyncList{Epoch: listEpoch, In: v.Disks()}}
-		return PlanSalvage(v, map[DiskID]*Report{1: old, 2: old, 3: {Damaged: true}, 4: {Damaged: true}}) != nil
+		reports := map[DiskID]*Report{1: old, 2: old, 3: {Damaged: true}, 4: {Damaged: true}}
+		return PlanSalvage(v, Floor{Epoch: floorEpoch, Steps: 1, Seq: 9}, reports) != nil
 	}
-	if !salvageable(4, 0) || !salvageable(5, 0) {
+	if !salvageable(4, 4, 0) || !salvageable(5, 4, 0) || !salvageable(6, 4, 0) { // in epoch 6 it grew again
 		t.Fatal("a growth in the lost seconds prevents the salvage")
 	}
-	if salvageable(6, 0) || salvageable(5, 2) {
+	if salvageable(6, 5, 0) || salvageable(5, 4, 2) {
 		t.Fatal("blank disks count although they held older data")
 	}
 }
@@ -120,7 +121,7 @@ func (tr *trace) requestSalvage() {
 	for _, d := range tr.disks {
 		reports[d.ID()] = d.Handle(&ReqFence{Envelope: Envelope{Epoch: tr.v.Epoch}}).Report
 	}
-	v, err := tr.v.RequestSalvage(PlanSalvage(tr.v, reports))
+	v, err := tr.v.RequestSalvage(PlanSalvage(tr.v, tr.floor, reports))
 	if err != nil {
 		tr.t.Fatal(err)
 	}

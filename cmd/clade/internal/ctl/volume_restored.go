@@ -132,9 +132,8 @@ func (p *sidePlan) command(v *report.VolumeStatus, oldData bool) (*membership.Ke
 				"run clade upgrade finish, then repeat this command",
 			"volume %s has no consistent older state: %s", named(v), p.NoRewind)
 	case len(p.Rewind) == 0:
-		return nil, refusal.Fail(refusal.Refused, fmt.Sprintf("Bring back the current disks, restore all machines "+
-			"from images of the same moment, or restore the volume from a backup. To salvage what other disks hold, "+
-			"first run: clade disk detach %d", b.Disks[0]),
+		return nil, refusal.Fail(refusal.Refused, "Bring back the current disks, restore all machines "+
+			"from images of the same moment, or restore the volume from a backup",
 			"volume %s has no consistent older state: %s", named(v), p.NoRewind)
 	}
 	return &membership.KeepSide{Vol: v.ID, LastActive: b.LastActive, Fork: b.Fork, Rewind: p.Rewind,

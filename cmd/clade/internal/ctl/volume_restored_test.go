@@ -11,17 +11,18 @@ import (
 	"clade/raid"
 )
 
-// Detaching a disk discards far more than a salvage, which only needs the upgrade to be finished.
-func TestARefusedRewindAdvisesTheUpgradeBeforeADetach(t *testing.T) {
+// The disks that went back are readable, and may hold the only copy of older data.
+func TestARefusedRewindNeverAdvisesADetach(t *testing.T) {
 	for level, want := range map[membership.Capability]string{
 		membership.CapSalvage - 1: "clade upgrade finish",
-		membership.CapSalvage:     "clade disk detach 2",
+		membership.CapSalvage:     "Bring back the current disks",
 	} {
 		status := &report.LocalStatus{Status: &report.Status{FeatureLevel: int(level)}}
 		p := &sidePlan{forcePlan: &forcePlan{}, WentBack: &report.WentBack{Disks: raid.DiskSet{2, 3}}, status: status}
 		_, err := p.command(&report.VolumeStatus{}, true)
 		var refused *refusal.Failure
-		if !errors.As(err, &refused) || !strings.Contains(refused.Next, want) {
+		if !errors.As(err, &refused) || !strings.Contains(refused.Next, want) ||
+			strings.Contains(refused.Next, "detach") {
 			t.Errorf("level %d: %+v does not advise %q", level, err, want)
 		}
 	}
