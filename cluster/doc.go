@@ -2,6 +2,7 @@
 // Each directory imports only from the layers below it. integration/tidy enforces that.
 //
 //	9  csi       the CSI plugin for Kubernetes and Nomad
+//	9  vm        one volume for each guest disk, under libvirt and Proxmox VE
 //	8  backup    backups of volumes: the repository format, the agent, restore
 //	8  host      volumes as block devices of a host, over AoE, NBD or NVMe/TCP
 //	7  client    the public Go client of the admin API

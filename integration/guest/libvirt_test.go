@@ -22,7 +22,7 @@ const (
 	nogroup = "nogroup"
 )
 
-// domainXML is a machine for libvirt. The disk is the one of docs/hosts/aoe.md; the rest is what an
+// domainXML is a machine for libvirt. The disk is an export of the NBD server; the rest is what an
 // Image and its agent need.
 const domainXML = `<domain type='qemu'>
   <name>%[1]s</name>

@@ -11,12 +11,12 @@ import (
 	"clade/integration/lab"
 )
 
-// TestAGroupAsProxmoxSharesIt types the LVM commands of docs/hosts/proxmox.md on two hosts that
-// have system ids. Proxmox itself is not there: the test activates disks as it would, and takes its
-// lock by doing one thing at a time. "vgchange -aay" is what a boot does.
+// TestAGroupAsProxmoxSharesIt types the LVM commands of docs/hosts/shared-lvm.md on two hosts
+// that have system ids. Proxmox itself is not there: the test activates disks as it would, and
+// takes its lock by doing one thing at a time. "vgchange -aay" is what a boot does.
 func TestAGroupAsProxmoxSharesIt(t *testing.T) {
 	needLong(t)
-	page, err := os.ReadFile("../../docs/hosts/proxmox.md")
+	page, err := os.ReadFile("../../docs/hosts/shared-lvm.md")
 	must(t, err)
 	lines := regexp.MustCompile(`(?m)^ *(vgc\w+ --s[ye].*)`).FindAllStringSubmatch(string(page), -1)
 	if len(lines) != 3 {

@@ -111,7 +111,8 @@ func connectGuestDisk(ctx context.Context, found *fabrics.Volume) (string, error
 		}
 		return updateFollower(ctx)
 	})
-	if e, ok := errors.AsType[*refusal.Failure](err); ok && e.Code == refusal.Failed {
+	e, ok := errors.AsType[*refusal.Failure](err)
+	if ok && e.Code == refusal.Failed && (!found.NeedsKey || fabrics.CanAuthenticate()) {
 		return "", refusal.WithCode(refusal.NoAnswer, err) // such as a volume whose owner is still starting
 	}
 	return v.device(), err

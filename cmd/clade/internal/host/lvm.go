@@ -31,11 +31,11 @@ func lvmWarning(root string) string {
 	case has("/etc/pve"):
 		return activates + `the disks of guests that run on other hosts. Make a group that Proxmox' hosts share with: ` +
 			`vgcreate --systemid "" --setautoactivation n. For one that exists, ` +
-			`give vgchange each of these options: see hosts/proxmox.md in the manual.`
+			`give vgchange each of these options: see hosts/shared-lvm.md in the manual.`
 	case source != "" && source != "none":
 		return ""
 	}
 	return activates + `those of other hosts and of guests. If several hosts see the same volumes, first set system_id_source = "uname" in the ` +
 		`section global of /etc/lvm/lvm.conf, on each of them. ` +
-		`A group that hosts are to share must have no system id: see hosts/proxmox.md in the manual.`
+		`A group that hosts are to share must have no system id: see hosts/shared-lvm.md in the manual.`
 }
