@@ -118,6 +118,12 @@ func (n *Node) deletionStep(mv *membership.Volume) {
 // thousands does not delay the leader.
 const expiriesMax = 32
 
+// datedDeletion identifies one stay of a volume in the trash.
+type datedDeletion struct {
+	vol     raid.VolumeID
+	sinceMs int64
+}
+
 // trashStep is the leader's look at the trash, once a second. A volume whose period has ended stays
 // while a clone or a group snapshot needs it.
 func trashStep(n *Node) {
@@ -128,15 +134,24 @@ func trashStep(n *Node) {
 	n.leader.trashNs = n.now + second
 	n.leader.forgetDeletions(n.now, s)
 	clock := n.Clock(n.now)
+	seenNs := n.leader.earlyTrashNs
+	n.leader.earlyTrashNs = map[datedDeletion]int64{}
 	for _, v := range slices.Clone(s.Volumes) {
 		t := v.Trash
 		c := &membership.Delete{Vol: v.ID(), Mode: membership.DeleteExpired}
+		passed := t != nil && clock.Passed(t.SinceMs, t.Seconds*1000)
+		if t != nil && clock.NowMs != 0 && t.SinceMs > clock.NowMs {
+			// The clocks were wrong then, or are now. Either way, the leader can wait out the period.
+			id := datedDeletion{v.ID(), t.SinceMs}
+			sinceNs := cmp.Or(seenNs[id], n.now)
+			n.leader.earlyTrashNs[id], passed = sinceNs, n.now-sinceNs > t.Seconds*second
+		}
 		switch {
 		case t == nil || clock.NowMs == 0 || v.Resting():
 		case len(n.leader.deleting) >= expiriesMax && !n.leader.isDeleting(n.now, v.ID()):
 		case t.SinceMs == 0:
 			n.ready.proposeRepeated(&membership.StartTrashPeriod{Vol: v.ID(), Ver: v.Data.Ver, TimeMs: clock.NowMs})
-		case clock.Passed(t.SinceMs, t.Seconds*1000) && c.CheckClones(s) == nil && c.CheckGroups(s) == nil:
+		case passed && c.CheckClones(s) == nil && c.CheckGroups(s) == nil:
 			n.leader.beginDeletion(n.now, c)
 			n.deletionStep(v)
 		}

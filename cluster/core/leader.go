@@ -28,7 +28,9 @@ type leaderDuty struct {
 	deaths   []death // proofs not yet applied
 	deleting []deletion
 	trashNs  int64 // when trashStep is due
-	shelves  shelfDuty
+	// earlyTrashNs says since when this leader has seen each deletion that is dated in the future.
+	earlyTrashNs map[datedDeletion]int64
+	shelves      shelfDuty
 
 	ownerLost bool // a command that has just applied has left a volume without an owner
 	groups    groupDuty

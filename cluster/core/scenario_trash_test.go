@@ -157,3 +157,19 @@ func TestTheTrashKeepsScheduledSnapshotsEvenOnFullDisks(t *testing.T) {
 	}
 	s.fillSlot(2, 0, blocks+100, 2)
 }
+
+func TestADeletionDatedInTheFutureExpiresAfterItsPeriod(t *testing.T) {
+	l := runningLab(t, 3)
+	l.setWall(2e12)
+	l.must(1, &membership.SetTrashPeriod{Seconds: 10})
+	vol := l.create(1, 2, 1)
+	l.trash(vol)
+	l.setWall(1e12)
+	kept := func() bool { return l.box(1).node.State().Volume(vol) != nil }
+	if l.pass(9 * second); !kept() {
+		t.Fatal("it has expired before its period")
+	}
+	if l.pass(6 * second); kept() {
+		t.Error("it is still in the trash")
+	}
+}

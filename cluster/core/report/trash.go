@@ -1,6 +1,7 @@
 package report
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
@@ -25,7 +26,8 @@ func (w *View) addTrash(out *Status) {
 		}
 		x.Trash = &api.Trash{Name: t.Name, PeriodSeconds: t.Seconds}
 		if t.SinceMs != 0 {
-			x.Trash.ExpiresMs = t.SinceMs + t.Seconds*1000
+			// A deletion that is dated in the future expires within one period: see trashStep.
+			x.Trash.ExpiresMs = min(t.SinceMs, cmp.Or(w.WallMs, t.SinceMs)) + t.Seconds*1000
 		}
 		if clones == nil {
 			clones = membership.IndexClones(s.Volumes)
