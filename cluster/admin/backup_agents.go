@@ -103,6 +103,7 @@ func (a *backupAgents) watch(ctx context.Context) {
 		if err != nil {
 			continue
 		}
+		a.s.node.NoteBackupAgents(a.Connected() > 0)
 		polls := a.recent(nil)
 		running := func(agent, id string) bool { return slices.Contains(polls[agent].Running, id) }
 		for _, c := range claims.Releases(state, a.s.node.Identity().Node, time.Since(began).Milliseconds(), running) {

@@ -29,6 +29,9 @@ func (s *Server) audit(ctx context.Context, vol raid.VolumeID, what string, err 
 
 // auditDisk is audit for a command that formats or attaches a device of a node; "" is this node.
 func (s *Server) auditDisk(ctx context.Context, q *disks.AddRequest, node string, added uint32, err error) {
+	if q.DryRun { // it has changed nothing
+		return
+	}
 	what := describeDisk(q)
 	about := api.EventObjects{Node: cmp.Or(node, s.opt.Config.Node)}
 	if node != "" {
@@ -137,8 +140,6 @@ func describeControl(volume string, c *aoe.ControlRequest) string {
 
 func describeDisk(q *disks.AddRequest) string {
 	switch {
-	case q.DryRun:
-		return "dry run for disk " + q.Path
 	case q.Replace != 0:
 		return fmt.Sprintf("disk replace %d %s", q.Replace, q.Path)
 	case q.Class != "":

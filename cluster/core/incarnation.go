@@ -111,7 +111,7 @@ func (n *Node) beatAfter(ns int64) {
 		Sync: n.book.own.refresh(n.now, n.vols, n.front, &n.san), NoSpace: n.vols.noSpace(n.front),
 		Clients: n.front.Clients.Reports(n.now), Load: n.book.load(n.now, n.opt.ID, n.front, n.vols, n.disks.notes),
 		Space: m.LowSpace, WallMs: m.wallMs(n.now), Settings: m.Settings, Links: m.Links}
-	hb.Duties, hb.Notices = m.Duties, m.Notices
+	hb.Duties, hb.Notices, hb.NoBackupAgent = m.Duties, m.Notices, m.NoBackupAgent
 	hb.Violations = m.Violations[:min(len(m.Violations), violationsReported)]
 	hb.ClusterMbit, hb.Physical = m.ClusterMbit, !n.opt.Virtual
 	if n.leader.planner != nil {

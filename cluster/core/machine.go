@@ -19,6 +19,8 @@ type Machine struct {
 
 	ClusterMbit int // the speed of the cluster network's interface; 0: unknown
 
+	NoBackupAgent bool // see wire.ProcessReport
+
 	Saturation wire.Saturation // replaced, never changed
 	Notices    []wire.Notice   // likewise
 	DiskLoads  []wire.DiskLoad // likewise

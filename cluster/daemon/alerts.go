@@ -88,3 +88,8 @@ func collectAlerts(n *notify.Notifier) (out []prometheus.Metric) {
 	}
 	return out
 }
+
+// NoteBackupAgents lets the cluster know whether any backup agent asks this node for work.
+func (r *Runtime) NoteBackupAgents(connected bool) {
+	r.inbox.Put(func() { r.node.Machine().NoBackupAgent = !connected })
+}

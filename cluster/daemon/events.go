@@ -29,13 +29,15 @@ type recorder struct {
 }
 
 type eventObject struct {
-	slot membership.Slot
-	disk raid.DiskID
+	slot   membership.Slot
+	disk   raid.DiskID
+	blocks bool // the event is about repaired blocks
 }
 
 type repeats struct {
 	message string
 	since   time.Time
+	omitted int
 }
 
 func newRecorder(r *Runtime) *recorder {
@@ -145,7 +147,7 @@ func (x *recorder) observed(c *core.Event) {
 	default:
 		return
 	}
-	if x.isRepeat(c, e.Message) {
+	if x.isRepeat(c, &e) {
 		return
 	}
 	x.Record(e)
@@ -158,15 +160,22 @@ func (x *recorder) noteProblems(p *picture) {
 }
 
 // isRepeat keeps a fault that is reported many times a second from displacing the history.
-func (x *recorder) isRepeat(c *core.Event, message string) bool {
+// Repairs of blocks count as repeats of each other, and the next one that is recorded sums them up.
+func (x *recorder) isRepeat(c *core.Event, e *api.Event) bool {
 	if c.Kind == core.EventLeader {
 		return false
 	}
-	object := eventObject{c.Slot, c.Disk}
-	if last := x.last[object]; last.message == message && time.Since(last.since) < repeatAfter {
+	object := eventObject{c.Slot, c.Disk, c.Owner == raid.EventRepaired || c.Owner == raid.EventOdd}
+	last := x.last[object]
+	if (object.blocks || last.message == e.Message) && time.Since(last.since) < repeatAfter {
+		last.omitted++
+		x.last[object] = last
 		return true
 	}
-	x.last[object] = repeats{message, time.Now()}
+	x.last[object] = repeats{message: e.Message, since: time.Now()}
+	if object.blocks && last.omitted > 0 {
+		e.Message += fmt.Sprintf("; and %d more repairs since the previous event", last.omitted)
+	}
 	return false
 }
 

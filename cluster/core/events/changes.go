@@ -1,6 +1,7 @@
 package events
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -28,7 +29,7 @@ func (c *Changes) Reset(s *membership.State) {
 func (c *Changes) remember(s *membership.State) {
 	b := &c.before
 	b.Shelves = s.Shelves
-	b.Backups().Series = s.Backups().Series
+	b.Backups().Series, b.Backups().Restores = s.Backups().Series, s.Backups().Restores
 	b.Nodes, b.Disks = append(b.Nodes[:0], s.Nodes...), append(b.Disks[:0], s.Disks...)
 	head, tail := membership.ChangedSpan(b.Volumes, s.Volumes) // a command replaces the volumes that it changes
 	b.Volumes = slices.Replace(b.Volumes, head, len(b.Volumes)-tail, s.Volumes[head:len(s.Volumes)-tail]...)
@@ -45,6 +46,7 @@ func (c *Changes) Applied(s *membership.State, r *membership.Result) []api.Event
 	d.volumes()
 	d.shelves()
 	d.backups()
+	d.restores()
 	// A node of an earlier release has no events: its commands are known only from the audit log.
 	if n := s.Node(r.By); r.Note != nil && n != nil && !membership.CapEvents.At(n.MaxFeature) {
 		d.add(api.EventCommand, api.EventObjects{}, "%s", r.Note.Text).By = api.ByOperator
@@ -184,6 +186,27 @@ func (d *diff) backups() {
 		}
 		e := d.add(api.EventBackup, About(d.s, x.Vol, 0), "the backup of %s to %s %s",
 			strings.TrimPrefix(x.Text(d.s), "--"), x.Repository, what)
+		e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeFailed
+	}
+}
+
+// restores reports the outcome of a restore. The operator's command only says that it was queued.
+func (d *diff) restores() {
+	if d.r.Type != "restore_progress" {
+		return
+	}
+	for i := range d.s.Backups().Restores {
+		x := &d.s.Backups().Restores[i]
+		if was := d.before.Backups().Restore(x.ID); !x.Ended || was == nil || was.Ended {
+			continue
+		}
+		e := d.add(api.EventBackup, api.EventObjects{Volume: x.Name}, "the restore of %s from %s as %s",
+			cmp.Or(x.Group, x.Volume, x.Series), x.Repository, x.Name)
+		if x.Error == "" {
+			e.Message += " has finished"
+			continue
+		}
+		e.Message += " has failed: " + x.Error
 		e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeFailed
 	}
 }

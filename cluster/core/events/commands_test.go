@@ -254,3 +254,21 @@ func TestOnlyTheCommandsOfAnEarlierReleaseComeFromTheAuditLog(t *testing.T) {
 		"a command has no note": {nil, noChange, membership.Result{By: 1}, ""},
 	})
 }
+
+func TestEventsOfRestores(t *testing.T) {
+	restore := func(ended bool, failure string) func(*house) {
+		return func(h *house) {
+			x := membership.BackupRestore{ID: 1, Repository: "vault", Volume: "db", Name: "copy"}
+			x.Ended, x.Error = ended, failure
+			h.state.Backups().Restores = []membership.BackupRestore{x}
+		}
+	}
+	running, progress := restore(false, ""), membership.Result{Type: "restore_progress"}
+	const about = " clade: the restore of db from vault as copy has "
+	applyEach(t, map[string]command{
+		"it continues":     {running, running, progress, ""},
+		"it succeeds":      {running, restore(true, ""), progress, "info" + about + "finished"},
+		"it fails":         {running, restore(true, "timeout"), progress, "warning" + about + "failed: timeout"},
+		"it failed before": {restore(true, "timeout"), restore(true, "timeout"), progress, ""},
+	})
+}

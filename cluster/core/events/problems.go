@@ -41,6 +41,7 @@ func (l *Log) noteProblem(e *api.Event) {
 // events that are missing there. So a new leader continues where the previous one has stopped.
 type Problems struct {
 	differSinceMs map[problemID]int64
+	latest        map[problemID]report.Problem // as last seen, because counts in their texts grow
 }
 
 // Observation is what a node knows at one time.
@@ -77,7 +78,7 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 	slices.SortFunc(all, func(a, b problemID) int {
 		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.node, b.node))
 	})
-	differing := map[problemID]int64{}
+	differing, latest := map[problemID]int64{}, maps.Clone(present)
 	for _, id := range slices.Compact(all) {
 		x, exists := present[id]
 		last := l.problems[id]
@@ -95,7 +96,13 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 		sinceMs := cmp.Or(p.differSinceMs[id], o.NowMs)
 		if o.NowMs-sinceMs < settleMs {
 			differing[id] = min(sinceMs, o.NowMs)
+			if was, seen := p.latest[id]; seen && !exists {
+				latest[id] = was
+			}
 			continue
+		}
+		if was, seen := p.latest[id]; seen {
+			last.Message = problemBegan(o, id, &was).Message
 		}
 		e := problemEnded(last)
 		if begins {
@@ -104,7 +111,7 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 		e.TimeMs = max(sinceMs, last.TimeMs+1) // the log takes the newest event for the problem's state
 		out = append(out, e)
 	}
-	p.differSinceMs = differing
+	p.differSinceMs, p.latest = differing, latest
 	return out
 }
 

@@ -44,11 +44,22 @@ func (w *scene) idleSeries(id raid.VolumeID, damaged int) {
 	w.State.Backups().Idle = append(w.State.Backups().Idle, &x)
 }
 
+// stopAgents stops the backup agents of the first nodes.
+func (w *scene) stopAgents(nodes int) {
+	w.State.Backups().Schedules = []membership.BackupSchedule{{Keep: w.series().Keep}}
+	w.State.Backups().Schedules[0].Repository = "nas"
+	for _, h := range w.Heard[:nodes] {
+		h.Said.NoBackupAgent = true
+	}
+}
+
 func TestBackupsThatAreLateOrFail(t *testing.T) {
 	const overdue, retried = "[backup-overdue-volume-1-nas]", "|agents try again"
 	check(t, reported("backup"), []situation{
 		{"on time", unchanged, "[]"},
 		{"no agent runs", (*scene).missBackups, overdue + "|last backup 2d ago, 3 kept ->|that an agent runs"},
+		{"all agents have stopped", func(w *scene) { w.stopAgents(len(w.Heard)) }, "[backup-agents notice]"},
+		{"one agent is left", func(w *scene) { w.stopAgents(len(w.Heard) - 1) }, "[]"},
 		{"late after errors", func(w *scene) {
 			w.missBackups()
 			w.series().Error = "timeout"

@@ -126,7 +126,7 @@ func (s *Status) Hides(object string) bool {
 	}
 	switch {
 	case kind == "node":
-		return away(raid.NodeID(id))
+		return aspect != "" && away(raid.NodeID(id))
 	case kind == "disk":
 		for i := range s.Disks {
 			if d := &s.Disks[i]; uint64(d.ID) == id {

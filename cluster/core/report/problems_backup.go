@@ -20,6 +20,7 @@ func backupProblems(w *View, out *Status) {
 		}
 		repositoryNotices(w, out, r.Name)
 	}
+	agentNotice(w, out)
 	for _, row := range w.State.Backups().AllSeries() {
 		if row.Idle != nil || (row.Group != 0 && len(row.Volumes(w.State)) == 0) { // no volume lists it
 			x := SeriesOf(w.State, row, w.clock())
@@ -105,5 +106,18 @@ func repositoryNotices(w *View, out *Status, name string) {
 	if b := w.State.Backups(); b.Writable(name) == nil && slices.ContainsFunc(b.AllSeries(), neglected) {
 		out.notice("backup-verification-late-"+name, "check that an agent runs: systemctl status clade-backup-agent",
 			"backups in repository %s have not been verified for over two days", name)
+	}
+}
+
+// agentNotice reports that nothing can run the backup schedules, long before a backup is overdue.
+func agentNotice(w *View, out *Status) {
+	b := w.State.Backups()
+	scheduled := slices.ContainsFunc(b.Schedules, func(c membership.BackupSchedule) bool {
+		return !c.Keep.Off() && b.Writable(c.Repository) == nil
+	})
+	hasAgent := func(h Heard) bool { return h.Said != nil && w.Up(h.Node) && !h.Said.NoBackupAgent }
+	if scheduled && out.Leader != 0 && !slices.ContainsFunc(w.Heard, hasAgent) {
+		out.notice("backup-agents", "on a node: systemctl start clade-backup-agent",
+			"no backup agent is running, so no backups are made").after(passingNs)
 	}
 }

@@ -40,9 +40,10 @@ func (w *View) lossProblem(out *Status, all []*NodeStatus, path int) {
 	switch {
 	case len(links) == 0:
 	case common != nil:
-		say(fmt.Sprintf("%s-loss-%d", nodeKey(common), path),
+		p := say(fmt.Sprintf("%s-loss-%d", nodeKey(common), path),
 			fmt.Sprintf(do, "its cable, its network card and its switch port"),
 			"node %s loses %d %% of the frames on SAN path %d", common.Name, worst, path)
+		p.Flapping = worst >= lossPercent // a loose cable shows as both, and neither is worse
 	default:
 		say(fmt.Sprintf("san-loss-%d", path), fmt.Sprintf(do, "the switch and its cables"),
 			"%d %% of the frames between %s are lost on SAN path %d", worst, nodeNames(at), path)

@@ -22,6 +22,10 @@ type StopStatus struct {
 	// disk.
 	AtRisk bool `json:"at_risk,omitempty"`
 
+	// Drained names the other nodes that are drained for maintenance, while it has to wait.
+	// A drained node may be switched off at any moment, so it counts as stopped.
+	Drained []string `json:"drained,omitempty"`
+
 	Warning string `json:"warning,omitempty"` // all of this as a sentence; empty: it may stop
 }
 
@@ -34,14 +38,15 @@ type standing struct {
 }
 
 type nodeStanding struct {
-	id     raid.NodeID
-	name   string
-	up     bool
-	empty  bool // see holdsNoData
-	serves bool // the node itself is fit to own volumes
-	offers plan.Transports
-	peers  []raid.NodeID // connected to it
-	reach  raid.DiskSet  // disks that it can use
+	id      raid.NodeID
+	name    string
+	up      bool
+	drained bool // by an operator, for maintenance
+	empty   bool // see holdsNoData
+	serves  bool // the node itself is fit to own volumes
+	offers  plan.Transports
+	peers   []raid.NodeID // connected to it
+	reach   raid.DiskSet  // disks that it can use
 }
 
 type volumeStanding struct {
@@ -84,6 +89,26 @@ func (v *volumeStanding) servedBy(candidates []*nodeStanding, without []raid.Nod
 
 // stopping says what would happen if some nodes stopped together.
 func (s *standing) stopping(ids ...raid.NodeID) *StopStatus {
+	out, all := s.without(ids), slices.Clone(ids)
+	var drained []string
+	for i := range s.nodes {
+		if x := &s.nodes[i]; x.drained && !slices.Contains(ids, x.id) {
+			all, drained = append(all, x.id), append(drained, x.name)
+		}
+	}
+	if len(drained) > 0 && out.May {
+		if out = s.without(all); !out.May {
+			out.After, out.AtRisk = "the drain of "+enumerate(drained)+" has ended", false
+		}
+	}
+	if out.After != "" {
+		out.Drained = drained
+	}
+	return out
+}
+
+// without says what would happen without some nodes, if all others stayed as they are.
+func (s *standing) without(ids []raid.NodeID) *StopStatus {
 	stays := func(id raid.NodeID) bool { return !slices.Contains(ids, id) }
 	rest := s.remaining(ids)
 	out := &StopStatus{May: len(rest) > 0}
@@ -318,6 +343,7 @@ func (w *View) standing(st *Status) *standing {
 		if !row.up {
 			gone = gone.Union(s.DisksOf(x.ID))
 		}
+		row.drained = x.Draining && !x.Leaving && !x.Retiring && !s.Node(x.ID).DrainedToStop()
 		row.empty = x.State != "up" && holdsNoData(st, x)
 		if h := w.heard(x.ID); h != nil {
 			row.serves, row.peers, row.reach = !x.Witness && !x.Leaving, h.Said.Peers, h.Said.Reach

@@ -44,6 +44,7 @@ func TestWhichNodesMayStop(t *testing.T) {
 			s.nodes[2].up = false
 			s.nodes[0].reach, s.nodes[1].reach = raid.DiskSet{1, 2}, raid.DiskSet{1, 2}
 		}, "", "c is back"},
+		{"a node is drained", func(s *standing) { s.nodes[2].drained = true }, "c", "the drain of c has ended"},
 		{"two do not reach each other", func(s *standing) { cut(s, 1, 2) }, "ab", "a and b reach each other"},
 		{"a disk is behind", func(s *standing) { s.volumes[0].whole = raid.DiskSet{1, 2} }, "c", "e7.1 is in sync"},
 		{"only one has a SAN", func(s *standing) { s.nodes[1].serves, s.nodes[2].serves = false, false }, "bc", ""},

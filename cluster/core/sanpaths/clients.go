@@ -20,6 +20,7 @@ type clientPort struct {
 	wroteNs int64 // when its last large frame came; at first, when it was first heard
 	sinceNs int64 // since when all its large reads repeat earlier ones; 0: they do not
 	repeats int   // number of such repeated reads
+	eager   bool  // one of them came as soon as a retransmission would
 	newest  int64
 	places  [64]answeredRead
 }
@@ -38,6 +39,8 @@ const (
 	repeatsIfSuspected = 3  // this many suffice if the nodes themselves have lost large frames
 	clientAgainNs      = 3 * second
 	clientSoonNs       = 60 * ms // no initiator repeats sooner: the answer has arrived, and the same data is read again
+	// Initiators retransmit sooner than this at first. A program that polls a block is slower.
+	clientPollsNs = 750 * ms
 )
 
 // ClientGoneNs is how long a client that says nothing is remembered.
@@ -112,6 +115,7 @@ func (c *Clients) Asked(nowNs int64, path int, mac aoe.MAC, vol raid.VolumeID, a
 	}
 	at := &p.places[(act.LBA*0x9E3779B97F4A7C15)>>58]
 	known := at.ns != 0 && at.lba == act.LBA && nowNs-at.ns < ClientGoneNs && nowNs-at.ns >= clientSoonNs
+	p.eager = known && ((p.eager && p.repeats > 0) || nowNs-at.ns < clientPollsNs)
 	*at = answeredRead{act.LBA, nowNs}
 	switch {
 	case !known:
@@ -159,7 +163,7 @@ type ClientPort struct {
 // Narrow returns those ports of a volume's clients that seem to lose large frames.
 func (c *Clients) Narrow(nowNs int64, vol raid.VolumeID) (out []ClientPort) {
 	for _, p := range c.ports {
-		repeatsReads := p.repeats >= repeatsMin && nowNs-p.sinceNs >= clientAgainNs
+		repeatsReads := p.eager && p.repeats >= repeatsMin && nowNs-p.sinceNs >= clientAgainNs
 		noLargeWrites := nowNs-p.wroteNs >= clientAgainNs
 		if p.vol == vol && repeatsReads && noLargeWrites && nowNs-p.newest < ClientGoneNs {
 			out = append(out, ClientPort{p.mac, int(p.path)})

@@ -120,6 +120,7 @@ func TestAClientIsBlamedOnlyAfterManyRepeatsOverSeconds(t *testing.T) {
 		"a short burst":                  {20, 100 * ms, false},
 		"a program that rereads a block": {100, 50 * ms, false},
 		"a few repeats":                  {5, second, false},
+		"a read every second":            {100, second, false},
 		"a periodic check":               {20, 30 * second, false},
 	} {
 		var ports Clients

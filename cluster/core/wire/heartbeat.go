@@ -54,6 +54,8 @@ type ProcessReport struct {
 
 	Physical bool `json:",omitempty"` // no hypervisor can pause the node
 
+	NoBackupAgent bool `json:",omitempty"` // none has asked the node for work in the last seconds
+
 	ClusterMbit int             `json:",omitempty"` // the speed of its cluster interface; 0: unknown
 	LinkHolds   []plan.LinkHold `json:",omitempty"` // only from the leader
 }

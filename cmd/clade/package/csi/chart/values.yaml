@@ -29,7 +29,7 @@ storage:
 # Where the nodes send alerts; see 'clade alert set --help'. A change applies without a restart.
 alerts:
   webhook: "" # the URL of an ntfy topic, or of a Slack-compatible receiver
-  heartbeat: "" # a URL that is called every minute while the cluster serves
+  heartbeat: "" # a URL that is called every 30 s while the cluster serves
   mailTo: "" # addresses, separated by commas
   mailFrom: ""
   smtp: "" # host:port
