@@ -29,6 +29,7 @@ func TestThePlaybookForGateways(t *testing.T) {
 	onlyISCSI := regexp.MustCompile("(?m)^nfs_.*\n").ReplaceAllString(inventory, "")
 
 	g.play(strings.Replace(inventory, "files:", "lun0:", 1), "each volume once")
+	g.play(strings.Replace(inventory, "\niscsi_target", " # floating\niscsi_target", 1), "contains a comment")
 	g.play(onlyISCSI, `gw1 +: ok=\d+ +changed=[1-9].*failed=0`)
 	g.play(inventory, `gw1 +: ok=\d+ +changed=[1-9].*failed=0`)
 	g.connectClient(strings.TrimSpace(g.onController("cat chap.secret")))

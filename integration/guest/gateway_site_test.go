@@ -29,6 +29,9 @@ var gatewayExamples = strings.NewReplacer("10.0.2.", "10.79.0.", "10.0.1.11", "1
 // units, and triple the time of systemctl enable.
 const prepareGateway = `mkdir $0.new; mount -o loop $0 $0.new
 install -D -t $0.new/usr/local/sbin testdata/gateway-writer
+for file in check-luns lio.conf 61-clade-gateway.rules; do
+	install -D -t $0.new/usr/share/clade ../../cmd/clade/package/$file
+done
 cd $0.new
 cp -rT $1 root/.ssh
 install -D -t etc/systemd/system-generators usr/lib/systemd/system-generators/rpc-pipefs-generator

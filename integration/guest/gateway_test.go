@@ -72,8 +72,26 @@ func TestTheGuidesToGateways(t *testing.T) {
 	g.expectFailover("the active gateway was fenced while it ran", gw1)
 	g.stopWriters()
 
-	g.manageLUN(gw1)
 	g.manageExport(gw1)
+	g.manageLUN(g.rebootWithLVM())
+}
+
+// rebootWithLVM lets the client put LVM on its LUN, and reboots both gateways, which have lvm2 too.
+// It returns the active gateway. gw2 must be off.
+func (g *gatewaySite) rebootWithLVM() (active *sharedHost) {
+	const onLUN = " --devices /dev/sda" // the second initiator sees the same LUN
+	g.each("vgcreate"+onLUN+" client /dev/sda; lvcreate"+onLUN+" -y -an -Zn -Wn -L 8M -n data client", g.client)
+	g.crash(g.gateways[0])
+	g.powerOn("default", g.gateways...)
+	g.each(awaitGateways+"until crm_resource --locate -r iscsi-ip 2>&1 | grep 'running on'; do sleep 5; done\n"+
+		`udevadm settle; udevadm info /dev/clade/lun0 | grep ID_FS_TYPE=clade_exported
+		[ ! -e /dev/client ]`, g.gateways...)
+	g.each("until vgs"+onLUN+" client; do sleep 5; done", g.client)
+	active = g.gateways[0]
+	if strings.Contains(active.sh("crm_resource --locate -r iscsi-ip"), "gw2") {
+		active = g.gateways[1]
+	}
+	return active
 }
 
 func (g *gatewaySite) setUpPair() {

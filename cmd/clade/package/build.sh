@@ -61,7 +61,8 @@ for arch; do
 	find "$stage" -type f -exec chmod 644 {} +
 	chmod 755 "$usr/bin/clade"
 	install -d -m 755 "$usr/sbin" "$usr/share/clade"
-	install -m 755 "$here"/{fence_clade_check,clade-backup,clade-smart,libvirt-hook} "$usr/share/clade/"
+	install -m 755 "$here"/{fence_clade_check,clade-backup,clade-smart,libvirt-hook,check-luns} "$usr/share/clade/"
+	install -m 644 "$here"/{lio.conf,61-clade-gateway.rules} "$usr/share/clade/"
 	ln -s ../bin/clade "$usr/sbin/fence_clade" # Pacemaker looks for its agents there
 	ln -s clade-fence.1.gz "$usr/share/man/man1/fence_clade.1.gz"
 	find "$stage" -exec touch -hd "@$epoch" {} +

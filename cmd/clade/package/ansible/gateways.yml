@@ -43,6 +43,15 @@
           - names | unique | length == names | length
         fail_msg: List two gateways, all variables of each service, and each volume once, as NAME:SIZE.
 
+    # The values are pasted into shell scripts, and an INI file keeps a trailing comment in its value.
+    - name: Check the values in the inventory
+      ansible.builtin.assert:
+        quiet: true
+        that: lookup('vars', item, default='') | string is match('[\w.:/*@ -]*$')
+        fail_msg: "{{ item }} contains a comment or a special character. Put comments on lines of their own."
+      loop: [gateway_address, clade_nvme, iscsi_address, iscsi_target, iscsi_initiators, iscsi_volumes,
+             nfs_address, nfs_clients, nfs_volumes]
+
     - name: Read the host name, the address that the nodes see, the NQN, and the Pacemaker cluster
       ansible.builtin.shell: |
         set -e
@@ -73,6 +82,16 @@
         for units in {{ 'rtslib-fb-targetctl' if iscsi }} {{ '"nfs-server nfsdcld"' if nfs }}; do
           if systemctl is-enabled --quiet ${units% *}; then systemctl disable --now $units 2>&1; fi
         done
+        {% if iscsi %}
+        dropins=/etc/systemd/system/rtslib-fb-targetctl.service.d
+        if [ ! -e $dropins/lio.conf ]; then
+          mkdir -p $dropins /etc/udev/rules.d
+          ln -sfv /usr/share/clade/61-clade-gateway.rules /etc/udev/rules.d/
+          ln -sfv /usr/share/clade/lio.conf $dropins/
+          udevadm control --reload
+          systemctl daemon-reload
+        fi
+        {% endif %}
         {% if nfs %}
         # Pacemaker can take nfsdcld for failed while systemd still waits for its mounts.
         mounts="proc-fs-nfsd.mount rpc_pipefs.target"
