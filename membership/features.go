@@ -141,6 +141,7 @@ const (
 	CapShared     Capability = 17 // Access.Shared; an upgrade closes new volumes to all hosts
 	CapFilled     Capability = 17 // raid.Member.Filled
 	CapAutoStrict Capability = 17 // volumes are strict unless all nodes are physical machines
+	CapAlertMute  Capability = 17 // all nodes honour a mute of alerts
 
 	CapSnapshotRules Capability = 17 // SnapshotRule; SetSchedule.Monthly and Delete
 	CapSeals         Capability = 17 // the tree blocks of a block map identify themselves

@@ -66,7 +66,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		manager := service.New(backend{s})
 		manager.EnableReplication(work.Replicator, s.audit)
 		manager.Events = s.listEvents
-		manager.Alerts.Notifier = r.Notifier()
+		manager.Alerts.Notifier, manager.Alerts.Audit = r.Notifier(), s.audit
 		manager.Invitations = invitations{backend{s}}
 		s.agents = &backupAgents{backend: backend{s}, polls: map[string]agentPoll{}}
 		manager.Backups.Agents = s.agents

@@ -52,7 +52,7 @@ func TestAlertsAreSetUpAndDelivered(t *testing.T) {
 
 	s.expect("n1", "alert set --webhook "+url+"/broken-s3cret --heartbeat "+url+"/beat-s3cret",
 		"next: clade alert test")
-	s.expect("n1", "alert test", "heartbeat, from n1: delivered", "HTTP 502", "[exit 1]")
+	s.expect("n1", "alert test", "heartbeat, from n1: accepted", "HTTP 502", "[exit 1]")
 	s.expect("n1", "disk detach 1 --yes")
 	s.await("n1", "status", "alerts cannot be delivered by webhook")
 
@@ -62,8 +62,16 @@ func TestAlertsAreSetUpAndDelivered(t *testing.T) {
 		_, delivered, _ := strings.Cut(received(), "POST /s3cret ")
 		return delivered
 	})
-	s.await("n1", "alert test", "webhook, from n1: delivered")
+	s.await("n1", "alert test", "webhook, from n1: accepted")
 	s.await("n1", "alert show", "open alert")
+
+	s.fails("n1", "alert mute soon", "write a duration", "[exit 2]")
+	s.fails("n1", "alert mute 169h", "at most 7d", "[exit 4]")
+	s.expect("n1", "alert mute 7d", "alerts are muted until")
+	s.await("n1", "status", "alerts are muted for another")
+	s.expect("n1", "alert mute off", "alerts are not muted")
+	s.check(os.WriteFile(s.work+"/empty.pem", nil, 0o600))
+	s.fails("n1", "alert set --smtp-ca-file "+s.work+"/empty.pem", "contains no certificate", "[exit 2]")
 
 	shown := node.out.String()
 	for _, command := range []string{"status --json", "events --json", "alert show --json"} {

@@ -25,7 +25,7 @@ var withoutDryRun = map[string][]string{
 		"peer add", "peer invite", "peer resume", "replication start", "replication sync", "node invite",
 		"node rekey", "token create", "site on", "host connect", "backup repository check", "backup acknowledge"},
 	"it changes a setting that can be changed back": {"disk set", "jumbo-frames", "migration", "rebalance off",
-		"volume auto-defragment", "alert set",
+		"volume auto-defragment", "alert set", "alert mute",
 		"shelf auto", "volume default-access", "volume default-class", "volume domain", "volume label",
 		"volume strict", "volume default-strict", "volume protect", "volume trash",
 		"volume limit", "volume rename", "peer set", "node set", "rack prefer", "handoff"},

@@ -92,7 +92,7 @@ var notRunOnLaggingNode = map[string][]string{
 	"it only prints, but waits for other nodes": {"top", "support", "snapshot list", "disk candidates",
 		"invitation list", "alert test"},
 	"it looks nothing up, and Raft checks its command":     {"upgrade finish", "node rekey", "peer add"},
-	"it must start without a quorum":                       {"site on", "disk repair", "disk wipe"},
+	"it must start without a quorum":                       {"site on", "disk repair", "disk wipe", "alert mute"},
 	"it needs root, and shares its lookup with the others": {"host connect", "host disconnect", "backup connect"},
 	"it is a service that refers to volumes by id":         {"csi", "backup agent"},
 }

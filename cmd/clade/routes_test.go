@@ -73,6 +73,7 @@ var commandRoutes = map[string]string{
 	"host add": "POST hosts", "host list": "GET hosts", "host remove": "DELETE hosts/{name}",
 	"host show": "GET hosts/{name}",
 	"alert set": "PATCH alerts", "alert show": "GET alerts", "alert test": "POST alerts/test",
+	"alert mute":   "PATCH alerts",
 	"token create": "POST tokens", "token list": "GET tokens", "token revoke": "DELETE tokens/{name}",
 	"invitation list": "GET invitations", "invitation revoke": "DELETE invitations/{id}",
 

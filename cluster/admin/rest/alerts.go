@@ -10,7 +10,7 @@ import (
 func alertRoutes(r *router, s *service.Alerts) {
 	handle(r, endpoint{"GET /v1/alerts", "getAlerts", "Get the alert targets, without their secrets", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, *api.Alerts, error) { return ok(s.Get(ctx)) })
-	handle(r, endpoint{"PATCH /v1/alerts", "updateAlerts", "Change the alert targets", statusOK},
+	handle(r, endpoint{"PATCH /v1/alerts", "updateAlerts", "Change the alert targets, or mute alerts", statusOK},
 		func(ctx context.Context, in *struct{ Body api.AlertsUpdate }) (int, *api.Alerts, error) {
 			return ok(s.Update(ctx, in.Body))
 		})

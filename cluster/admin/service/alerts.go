@@ -5,9 +5,11 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+	"time"
 
 	"clade/cluster/api"
 	"clade/cluster/core/alerts"
+	"clade/cluster/timetext"
 	"clade/membership"
 )
 
@@ -15,6 +17,8 @@ import (
 type Notifier interface {
 	Delivery(alerts.Channel) alerts.Delivery
 	Book() alerts.Book
+	Mute(ctx context.Context, length time.Duration) error
+	MutedUntilMs() int64
 	// Test sends a test message to each target: from one node, or from all.
 	Test(ctx context.Context, allNodes bool) ([]api.AlertTest, error)
 }
@@ -22,6 +26,7 @@ type Notifier interface {
 // Alerts manages the targets of alerts.
 type Alerts struct {
 	Notifier Notifier // only a node sets it
+	Audit    Auditor  // likewise
 	cluster  gateway
 }
 
@@ -39,7 +44,7 @@ func (s *Alerts) Get(ctx context.Context) (*api.Alerts, error) {
 		return nil, err
 	}
 	t := &state.Credentials.Alerts
-	out := &api.Alerts{Targets: []api.AlertTarget{}, Open: []api.OpenAlert{}}
+	out := &api.Alerts{Targets: []api.AlertTarget{}, Open: []api.OpenAlert{}, MutedUntilMs: s.Notifier.MutedUntilMs()}
 	for _, c := range alerts.Channels {
 		d := s.Notifier.Delivery(c)
 		to := map[alerts.Channel]string{
@@ -74,6 +79,12 @@ func redactedURL(text string) string {
 
 // Update changes the settings that are present.
 func (s *Alerts) Update(ctx context.Context, change api.AlertsUpdate) (*api.Alerts, error) {
+	if seconds := change.MuteSeconds; seconds != nil {
+		if change != (api.AlertsUpdate{MuteSeconds: seconds}) {
+			return nil, invalid("mute_seconds cannot be combined with other settings")
+		}
+		return s.mute(ctx, *seconds)
+	}
 	if err := s.cluster.node.Barrier(ctx); err != nil {
 		return nil, err
 	}
@@ -86,6 +97,30 @@ func (s *Alerts) Update(ctx context.Context, change api.AlertsUpdate) (*api.Aler
 		return nil, err
 	}
 	if _, err := s.cluster.propose(ctx, &membership.SetAlerts{Targets: targets}); err != nil {
+		return nil, err
+	}
+	return s.Get(ctx)
+}
+
+// mute needs no quorum: the work that it is for may already have begun.
+func (s *Alerts) mute(ctx context.Context, seconds int64) (*api.Alerts, error) {
+	state, err := s.state(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if seconds < 0 || seconds > int64(alerts.MaxMute.Seconds()) {
+		return nil, invalid("alerts can be muted for at most %s", timetext.Duration(alerts.MaxMute))
+	}
+	if !state.Has(membership.CapAlertMute) { // nodes of the previous release would keep sending
+		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then: clade upgrade finish",
+			"muting alerts needs feature level %d", membership.CapAlertMute)
+	}
+	length, text := time.Duration(seconds)*time.Second, "off"
+	if length > 0 {
+		text = timetext.Duration(length)
+	}
+	err = s.Notifier.Mute(ctx, length)
+	if s.Audit(ctx, 0, "alert mute "+text, err); err != nil {
 		return nil, err
 	}
 	return s.Get(ctx)

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jedib0t/go-pretty/v6/table"
@@ -14,6 +15,7 @@ import (
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
+	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -25,10 +27,10 @@ func NewAlertCommand() *cobra.Command {
 		Short: "Set up, show and test alerts by webhook and mail",
 		Long: `Set up, show and test alerts by webhook and mail.
 
-The cluster sends a message when a failure begins, daily while it lasts, and when it
-ends. A failed delivery is retried, from another node if necessary.`,
+The cluster sends a message when a failure begins, gets worse or improves, daily while
+it lasts, and when it ends. Any node retries a failed delivery.`,
 		Example: "  clade alert set --webhook https://ntfy.example.org/storage\n  clade alert test",
-	}, alertSetCommand(env), alertShowCommand(env), alertTestCommand(env))
+	}, alertSetCommand(env), alertShowCommand(env), alertTestCommand(env), alertMuteCommand(env))
 }
 
 func alertSetCommand(env *commandEnv) *cobra.Command {
@@ -40,7 +42,7 @@ func alertSetCommand(env *commandEnv) *cobra.Command {
 		usage string
 	}{
 		{"webhook", &change.Webhook, "`URL` of an ntfy topic, or of a Slack-compatible receiver"},
-		{"heartbeat", &change.Heartbeat, "`URL` to call every minute while the cluster serves"},
+		{"heartbeat", &change.Heartbeat, "`URL` to call every 30 s while the cluster serves"},
 		{"mail-to", &change.MailTo, "mail `addresses` of the recipients, separated by commas"},
 		{"mail-from", &change.MailFrom, "`address` of the sender (default: the SMTP user, or else a recipient)"},
 		{"smtp", &change.SMTP, "the mail server, as `host:port` (default port: 587)"},
@@ -123,6 +125,9 @@ func readMailFiles(cmd *cobra.Command, change *api.AlertsUpdate, passwordFile, c
 		if err != nil {
 			return cli.WrongUsage(cmd, "--smtp-ca-file: %w", err)
 		}
+		if len(pem) == 0 {
+			return cli.WrongUsage(cmd, "--smtp-ca-file: %s contains no certificate", *caFile)
+		}
 		change.SMTPCACert = new(string(pem))
 	}
 	return nil
@@ -144,7 +149,46 @@ func alertShowCommand(env *commandEnv) *cobra.Command {
 	}
 }
 
+func alertMuteCommand(env *commandEnv) *cobra.Command {
+	return &cobra.Command{
+		Use: "mute DURATION|off", Short: "Send no alerts for some time", Args: cli.Args(cobra.ExactArgs(1)),
+		Long: `Send no alerts for some time, at most 7 days, such as during work on a switch.
+
+Problems that still exist when the time is over are sent then. The heartbeat continues.
+This works without a quorum, for the nodes that this node can reach.`,
+		Example:           "  clade alert mute 30m\n  clade alert mute off",
+		ValidArgsFunction: cobra.FixedCompletions([]string{"30m", "2h", "off"}, cobra.ShellCompDirectiveNoFileComp),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			var seconds int64
+			if !strings.EqualFold(args[0], "off") {
+				length, err := timetext.ParseDuration(args[0])
+				if err != nil || length == timetext.Never || length < time.Second {
+					return cli.WrongUsage(cmd, "%q: write a duration such as 30m or 2h, or off", args[0])
+				}
+				seconds = int64(length.Seconds())
+			}
+			now, err := ask(env.node, func(c *client.Client) (*api.Alerts, error) {
+				return c.Alerts().Update(cmd.Context(), api.AlertsUpdate{MuteSeconds: &seconds})
+			})
+			if err != nil {
+				return err
+			}
+			return env.out.print(cmd, now, func(w io.Writer) { fmt.Fprintln(w, muteText(now)) })
+		},
+	}
+}
+
+func muteText(x *api.Alerts) string {
+	if x.MutedUntilMs == 0 {
+		return "alerts are not muted"
+	}
+	return "alerts are muted until " + timetext.Local(x.MutedUntilMs)
+}
+
 func printAlerts(w io.Writer, x *api.Alerts) {
+	if x.MutedUntilMs != 0 {
+		fmt.Fprintln(w, muteText(x))
+	}
 	if len(x.Targets) == 0 {
 		fmt.Fprintf(w, "%s: %s\n", report.NoAlertsText, report.NoAlertsAdvice)
 		return
@@ -208,10 +252,17 @@ code is 0 only if every receiver has accepted its message.`,
 
 func printAlertTests(w io.Writer, results []api.AlertTest) {
 	for _, x := range results {
-		outcome := "delivered"
+		outcome := "accepted"
 		if x.Error != "" {
 			outcome = "FAILED: " + x.Error
 		}
-		fmt.Fprintf(w, "%s, from %s: %s\n", x.Kind, x.Node, outcome)
+		target := x.Kind
+		if x.To != "" {
+			target += " to " + x.To
+		}
+		fmt.Fprintf(w, "%s, from %s: %s\n", target, x.Node, outcome)
+	}
+	if slices.ContainsFunc(results, func(x api.AlertTest) bool { return x.Error == "" }) {
+		fmt.Fprintln(w, "check that each message has arrived: some receivers accept a wrong address")
 	}
 }
