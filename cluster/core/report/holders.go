@@ -149,11 +149,41 @@ func groupAdvice(groups *membership.Groups, vol raid.VolumeID, pool *wire.PoolRe
 	return refusal.Command("group", "snapshots", g.Name)
 }
 
+// negligible reports whether releasing some bytes would make no difference.
+func (c *Capacity) negligible(bytes uint64) bool { return bytes <= c.AllocatedBytes/200 }
+
+// holdsLittle reports whether a volume's snapshots are known to take almost no space.
+func (c *Capacity) holdsLittle(address string) bool {
+	var bytes uint64
+	for _, h := range c.Holders {
+		if h.Volume == address && h.Snapshots > 0 {
+			bytes += h.Bytes
+		}
+	}
+	return bytes > 0 && c.negligible(bytes)
+}
+
+// largestAdvice names the volume that takes the most space of a class, or of all disks for "".
+func (s *Status) largestAdvice(class membership.DiskClass) string {
+	var largest *VolumeStatus
+	for i := range s.Volumes {
+		v := &s.Volumes[i]
+		candidate := v.Trash == nil && (class == "" || v.Class == class)
+		if candidate && (largest == nil || v.AllocatedBytes > largest.AllocatedBytes) {
+			largest = v
+		}
+	}
+	if largest == nil || len(s.Volumes) == 1 {
+		return ""
+	}
+	return fmt.Sprintf(". The largest volume is %s, with %s", largest.Title(), humanize.IBytes(largest.AllocatedBytes))
+}
+
 // holderAdvice names the largest holders that an operator can release, or returns "".
 func (c *Capacity) holderAdvice() string {
 	const most = 3
 	largest := slices.DeleteFunc(slices.Clone(c.Holders), func(h Holder) bool {
-		return h.Do == "" || h.Bytes == 0 || h.Kind == holderTrash // see trashFirst
+		return h.Do == "" || c.negligible(h.Bytes) || h.Kind == holderTrash // see trashFirst
 	})
 	slices.SortStableFunc(largest, func(a, b Holder) int { return cmp.Compare(b.Bytes, a.Bytes) })
 	var texts []string

@@ -1,6 +1,7 @@
 package report
 
 import (
+	"strings"
 	"testing"
 
 	"clade/cluster/core/wire"
@@ -125,4 +126,18 @@ func TestTheTrashIsListedApart(t *testing.T) {
 	}
 	expect(t, s.Capacity.Text(), "2.0 GiB in the trash")
 	expect(t, (*Capacity)(nil).TrashAdvice(), "^$") // older releases report no capacity
+}
+
+func TestAdviceNamesWhatWouldFreeSpace(t *testing.T) {
+	s := &Status{Volumes: []VolumeStatus{{Address: "e7.1", Name: "db"}, {Address: "e7.2", Name: "logs"}}}
+	s.Volumes[0].AllocatedBytes, s.Volumes[1].AllocatedBytes = 1<<30, 7<<30
+	for bytes, helps := range map[uint64]bool{2 << 20: false, 200 << 20: true} {
+		c := &Capacity{AllocatedBytes: 8 << 30,
+			Holders: []Holder{{Volume: "e7.1", Snapshots: 1, Bytes: bytes, Do: "delete the snapshot"}}}
+		do := s.largestAdvice("") + c.holderAdvice()
+		advised := strings.Contains(do, "delete the snapshot")
+		if !strings.Contains(do, "(logs), with 7.0 GiB") || advised != helps || c.holdsLittle("e7.1") == helps {
+			t.Errorf("a snapshot of %d bytes: %s", bytes, do)
+		}
+	}
 }

@@ -150,10 +150,10 @@ func onDisks(v *membership.Volume, bytes uint64) float64 {
 // for all volumes, which share the space. The later ones are problems of each volume.
 func (s *Status) poolProblems() {
 	var much, soon []Problem
-	advice := map[*Capacity]string{s.Capacity: s.Capacity.holderAdvice()}
+	advice := map[*Capacity]string{s.Capacity: s.largestAdvice("") + s.Capacity.holderAdvice()}
 	for i := range s.Classes {
 		c := &s.Classes[i]
-		advice[&c.Capacity] = c.holderAdvice()
+		advice[&c.Capacity] = s.largestAdvice(c.Class) + c.holderAdvice()
 		capacityProblem(s, c.Class)
 	}
 	if len(s.Classes) == 0 {
@@ -179,7 +179,7 @@ func (s *Status) poolProblems() {
 		}
 		if r.replicaGroup != "" {
 			do = replication.FewerPointsLine(v.Address, r.replicaGroup) + ", " + do
-		} else if r.Snapshots > 0 {
+		} else if r.Snapshots > 0 && !space.holdsLittle(v.Address) {
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
 		if r.racks.bound {

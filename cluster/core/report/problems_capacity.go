@@ -44,7 +44,7 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 			break
 		}
 	}
-	do = c.trashFirst(do) + c.holderAdvice()
+	do = c.trashFirst(do) + s.largestAdvice(class) + c.holderAdvice()
 	what := fmt.Sprintf("%s is nearly full: %d %% of its capacity is allocated, and %s is free", subject,
 		100*usedMiB/allMiB, humanize.IBytes(c.FreeBytes))
 	if c.Overcommit <= overcommitMax {
