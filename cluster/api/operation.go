@@ -72,3 +72,9 @@ type ActionOptions struct {
 type Synced struct {
 	Applied uint64 `json:"applied" doc:"Index of the last change that the node has applied"`
 }
+
+// DrainOptions are the query parameters of a drain.
+type DrainOptions struct {
+	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
+	Force  bool `query:"force" doc:"Drain even if volumes could not do without this and the other drained nodes"`
+}

@@ -65,12 +65,19 @@ func (c *Client) Undrain(ctx context.Context, name string) error {
 type machineOptions struct {
 	Machine bool `query:"machine"`
 	DryRun  bool `query:"dry_run"`
+	Force   bool `query:"force"`
+}
+
+// DrainWith is Drain, or DrainMachine if machine is set, with all options.
+func (c *Client) DrainWith(ctx context.Context, node string, machine bool, opt api.DrainOptions) (*api.Result, error) {
+	q := request{method: http.MethodPut, path: path("nodes", node, "drain"),
+		options: machineOptions{machine, opt.DryRun, opt.Force}}
+	return call[*api.Result](ctx, c, q)
 }
 
 // DrainMachine drains all nodes on the machine of a node.
 func (c *Client) DrainMachine(ctx context.Context, node string, opt api.ActionOptions) (*api.Result, error) {
-	q := request{method: http.MethodPut, path: path("nodes", node, "drain"), options: machineOptions{true, opt.DryRun}}
-	return call[*api.Result](ctx, c, q)
+	return c.DrainWith(ctx, node, true, api.DrainOptions{DryRun: opt.DryRun})
 }
 
 // UndrainMachine lets all nodes on the machine of a node serve volumes again.

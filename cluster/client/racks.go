@@ -32,6 +32,11 @@ func (r Racks) Assign(ctx context.Context, node, rack string) (*api.Node, error)
 
 // Drain makes all nodes of a rack hand their volumes off to other racks.
 func (r Racks) Drain(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	return r.DrainWith(ctx, name, api.DrainOptions{DryRun: opt.DryRun})
+}
+
+// DrainWith is Drain with all options.
+func (r Racks) DrainWith(ctx context.Context, name string, opt api.DrainOptions) (*api.Result, error) {
 	q := request{method: http.MethodPut, path: path("racks", name, "drain"), options: opt}
 	return call[*api.Result](ctx, r.client, q)
 }

@@ -52,6 +52,9 @@ func TestEndedOperationsCanBePolled(t *testing.T) {
 	}
 	const done = `"state":"done"`
 	s.expect("n1", "drain n3")
+	s.fails("n1", "drain n2 --dry-run", "already drained: n3", "[exit 4]")
+	s.expect("n1", "drain n2 --dry-run --force", "Node n2 serves no volumes")
+	s.expect("n1", "drain n3", "serves no volume any more")
 	wait.Until(t, "polls write nothing to the Raft log", func() bool { // other entries may come between
 		before := applied()
 		for range 3 {

@@ -33,9 +33,9 @@ func rackRoutes(r *router, s service.Racks) {
 		"Hand a rack's volumes off to other racks", statusStarted},
 		func(ctx context.Context, in *struct {
 			NamePath
-			api.ActionOptions
+			api.DrainOptions
 		}) (int, *api.Result, error) {
-			return started(s.Drain(ctx, in.Name, in.ActionOptions))
+			return started(s.Drain(ctx, in.Name, in.DrainOptions))
 		})
 	handle(r, endpoint{"DELETE /v1/racks/{name}/drain", "undrainRack",
 		"Let the nodes of a rack serve volumes again", statusNoContent},

@@ -322,9 +322,9 @@ func nodeRoutes(r *router, s *service.Service) {
 		"Hand a node's volumes off to other nodes", statusStarted},
 		func(ctx context.Context, in *struct {
 			DrainPath
-			api.ActionOptions
+			api.DrainOptions
 		}) (int, *api.Result, error) {
-			return started(s.Drain(ctx, in.ref(), in.Machine, in.ActionOptions))
+			return started(s.Drain(ctx, in.ref(), in.Machine, in.DrainOptions))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}/drain", "undrainNode",
 		"Let a node serve volumes again", statusNoContent},

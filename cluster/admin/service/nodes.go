@@ -66,22 +66,35 @@ const stuckWait = 2 * time.Second
 
 // Drain makes a node hand its volumes off to other nodes. With machine, so do all nodes of its
 // machine. The operation of a dry run is the one that would begin.
-func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api.ActionOptions) (*api.Result, error) {
+func (s *Service) Drain(ctx context.Context, node NodeRef, machine bool, opt api.DrainOptions) (*api.Result, error) {
 	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
 	if err != nil {
 		return nil, err
 	}
 	c := &membership.SetDraining{Node: n.ID, On: true, Machine: machine}
-	ids, warning := []raid.NodeID{n.ID}, st.Cluster.StopWarning(n)
+	ids, stop, warning := []raid.NodeID{n.ID}, n.Stop, st.Cluster.StopWarning(n)
 	if m := st.Cluster.MachineOf(n.ID); machine && m != nil {
-		ids, warning = m.Nodes, st.Cluster.MachineWarning(m)
+		ids, stop, warning = m.Nodes, m.Stop, st.Cluster.MachineWarning(m)
+	}
+	if err := st.checkDrain(ids, stop, warning, opt); err != nil {
+		return nil, err
 	}
 	return s.cluster.drain(ctx, st, c, ids, warning, opt)
 }
 
+// checkDrain refuses a second drain if volumes would stop once all drained nodes are switched off.
+func (st *Status) checkDrain(ids []raid.NodeID, stop *report.StopStatus, warning string, opt api.DrainOptions) error {
+	isNew := slices.ContainsFunc(ids, func(id raid.NodeID) bool { return !st.Cluster.Node(id).Draining })
+	if opt.Force || !isNew || stop == nil || len(stop.Drained) == 0 {
+		return nil
+	}
+	return fail(api.CodeConflict, "Finish that maintenance and end its drain with --undo, or drain anyway with --force",
+		"already drained: %s; %s", strings.Join(stop.Drained, ", "), warning)
+}
+
 // drain executes a command that drains the nodes ids. warning says why they must not be stopped.
 func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDraining, ids []raid.NodeID, warning string,
-	opt api.ActionOptions) (_ *api.Result, err error) {
+	opt api.DrainOptions) (_ *api.Result, err error) {
 	result := newResult(opt.DryRun)
 	after := *st
 	after.Cluster.Nodes = slices.Clone(st.Cluster.Nodes)

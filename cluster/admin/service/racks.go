@@ -86,9 +86,12 @@ func (r Racks) UpdateNode(ctx context.Context, node NodeRef, change api.NodeUpda
 }
 
 // Drain makes all nodes of a rack hand their volumes off to other racks.
-func (r Racks) Drain(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+func (r Racks) Drain(ctx context.Context, name string, opt api.DrainOptions) (*api.Result, error) {
 	st, x, err := lookUp(ctx, r.cluster.latest, findRack, name)
 	if err != nil {
+		return nil, err
+	}
+	if err := st.checkDrain(x.Nodes, x.Stop, rackOf(st, x).Warning, opt); err != nil {
 		return nil, err
 	}
 	c := &membership.SetDraining{Node: x.Nodes[0], On: true, Rack: true}

@@ -67,7 +67,7 @@ until it serves none. A drained node serves no volume, and new shards avoid it; 
 keep their data and stay in use. Run the command with --undo after the maintenance.
 
 If the cluster needs the node because another one is down, a warning says what to wait
-for before you stop the node.
+for before you stop the node. If the other one is drained, the drain is refused.
 
 To drain all nodes of a machine together, give the name of the machine, or --machine
 and one of its nodes. To drain a whole rack, give --rack and its name. When that drain
@@ -97,6 +97,7 @@ ends, nodes that were also drained separately stay drained.`,
 	cmd.Flags().BoolVar(&f.undo, "undo", false, "let the node serve volumes again")
 	cmd.Flags().BoolVar(&f.machine, "machine", false, "drain all nodes on the same machine")
 	cmd.Flags().StringVar(&f.rack, "rack", "", "drain all nodes in this rack")
+	cmd.Flags().BoolVar(&f.Force, "force", false, "drain even if volumes would stop without all drained nodes")
 	cli.WaitFlags(cmd, &f.noWait, "the node serves no volume")
 	cli.DryRunFlag(cmd, &f.DryRun, "show what would be handed off, and change nothing")
 	return cmd
@@ -104,7 +105,7 @@ ends, nodes that were also drained separately stay drained.`,
 
 // drainFlags are the flags of 'clade drain'.
 type drainFlags struct {
-	api.ActionOptions
+	api.DrainOptions
 	undo, noWait, machine bool
 	rack                  string
 }
@@ -159,16 +160,17 @@ func (f *drainFlags) choose(cmd *cobra.Command, t *Target, args []string) (drain
 func (f *drainFlags) run(cmd *cobra.Command, env *commandEnv, d drained) error {
 	ctx := cmd.Context()
 	result, err := ask(env.node, func(c *client.Client) (*api.Result, error) {
-		name, drain, undrain := d.node.Name, c.Drain, c.Undrain
-		if d.machine != nil {
-			drain, undrain = c.DrainMachine, c.UndrainMachine
-		} else if d.rack != nil {
-			name, drain, undrain = d.rack.Name, c.Racks().Drain, c.Racks().Undrain
+		switch {
+		case d.rack != nil && f.undo:
+			return nil, c.Racks().Undrain(ctx, d.rack.Name)
+		case d.rack != nil:
+			return c.Racks().DrainWith(ctx, d.rack.Name, f.DrainOptions)
+		case d.machine != nil && f.undo:
+			return nil, c.UndrainMachine(ctx, d.node.Name)
+		case f.undo:
+			return nil, c.Undrain(ctx, d.node.Name)
 		}
-		if f.undo {
-			return nil, undrain(ctx, name)
-		}
-		return drain(ctx, name, f.ActionOptions)
+		return c.DrainWith(ctx, d.node.Name, d.machine != nil, f.DrainOptions)
 	})
 	text := d.text + " can serve volumes again"
 	switch {
