@@ -120,7 +120,7 @@ func TestOnlyAnUrgentPartInterruptsAResync(t *testing.T) {
 
 func (r *rig) takeScheduledSnapshot() {
 	q := aboutSnapshots(1, wire.SnapshotSchedule)
-	q.Snapshot.Schedule = &wire.Schedule{Hourly: 2}
+	q.Snapshot.Schedule = &wire.Schedule{Hourly: 2, Delete: true}
 	r.ask(q)
 	r.pass(400 * ms)
 }
@@ -153,6 +153,9 @@ func startingAs(role replication.Role) replication.Request {
 }
 
 func (r *rig) takeRecoveryPoint() {
+	q := aboutSnapshots(1, wire.SnapshotSchedule)
+	q.Snapshot.Schedule = &wire.Schedule{Delete: true}
+	r.ask(q)
 	r.replication(startingAs(replication.Primary), replication.Request{Op: replication.OpSync})
 }
 

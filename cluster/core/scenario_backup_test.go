@@ -32,6 +32,7 @@ func (l *groupLab) takeBackupSet() wire.AdminReply {
 
 func TestBackupSetsGiveWayOnFullDisks(t *testing.T) {
 	l := newBackupLab(t)
+	l.giveWay(l.vols...)
 	l.host.fillSlot(2, 0, 1000, 1)
 	name := l.takeBackupSet().Set.Name
 	if r := l.snap(1, l.vols[1], wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: name}); r.Code != refusal.InUse {

@@ -55,6 +55,13 @@ func TestStatusNamesASnapshotThatHoldsTrimmedBlocks(t *testing.T) {
 	t.Errorf("the problems are %+v", l.box(1).status().Problems)
 }
 
+// giveWay chooses --when-full delete for volumes without a schedule.
+func (l *lab) giveWay(vols ...raid.VolumeID) {
+	for _, vol := range vols {
+		l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Delete: true}})
+	}
+}
+
 // unequalGroup has a small thin member in slot 1, and a large one in slot 2, on different nodes.
 func unequalGroup(t *testing.T) *groupLab {
 	l := &groupLab{lab: newLab(t, 3)}
@@ -115,6 +122,7 @@ func (l *groupLab) receivedPoint(name string) {
 func TestReceivedPointsGiveWayAsWholeSets(t *testing.T) {
 	for _, shared := range []uint64{0, 100} {
 		l := unequalGroup(t)
+		l.must(1, &membership.GroupSchedule{Group: 1, Schedule: membership.SetSchedule{Delete: true}})
 		l.host.fill(0, shared, 1)
 		l.host.fillSlot(2, 0, 900, 1)
 		l.receivedPoint("a")

@@ -449,7 +449,7 @@ func (l *groupLab) scheduleHours(hours byte, keep uint16, write func(hour byte))
 	for hour := range hours {
 		write(hour)
 		l.setWall(1e12 + int64(hour)*3600_000)
-		l.must(1, &membership.GroupSchedule{Group: 1, Schedule: membership.SetSchedule{Hourly: keep}})
+		l.must(1, &membership.GroupSchedule{Group: 1, Schedule: membership.SetSchedule{Hourly: keep, Delete: true}})
 		l.pass(1500 * ms)
 		names = append(names, l.groups().Sets[len(l.groups().Sets)-1].Name)
 	}

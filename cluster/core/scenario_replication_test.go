@@ -216,6 +216,7 @@ func TestPointsGiveWayLast(t *testing.T) {
 	s, other, vol := l.station(1), l.createThin(2, 4<<20), l.createThin(1, 8<<20)
 	names := l.hourly(other, func(hour byte) { s.fillSlot(2, 0, 300, 1+hour) })
 	k := l.link(vol, 3)
+	l.giveWay(vol)
 	s.fill(0, 2048, 1)
 	k.pull(1)
 	spacer := l.crowd(0)
@@ -239,6 +240,7 @@ func TestPointsGiveWayToAnotherVolume(t *testing.T) {
 	s, primary := l.station(1), l.createThin(2, 4<<20)
 	l.createThin(1, 8<<20)
 	k := l.link(primary, 3)
+	l.giveWay(primary)
 	s.fillSlot(2, 0, 1024, 1)
 	k.pull(1)
 	s.fillSlot(2, 0, 1024, 2)
@@ -275,6 +277,7 @@ func TestReceivedPointsEndAfterAFailback(t *testing.T) {
 			t.Fatal("the failback has deleted the history")
 		}
 		if full {
+			l.giveWay(k.vols[:]...)
 			l.crowd(0)
 			s := l.station(2)
 			s.fill(0, 2048, 2)

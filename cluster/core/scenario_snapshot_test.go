@@ -281,7 +281,8 @@ func TestScheduledSnapshotsExpireAndYieldSpace(t *testing.T) {
 	l.setWall(1e12)
 	vol, s := l.create(1, 2, 1), l.station(1)
 	l.mustSnap(vol, wire.SnapshotCreate, "mine")
-	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 2}}); r.Err != "" {
+	keep := &wire.Schedule{Hourly: 2, Delete: true}
+	if r := l.snap(2, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: keep}); r.Err != "" {
 		t.Fatal(r.Err)
 	}
 	for hour := range int64(4) {

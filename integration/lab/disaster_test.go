@@ -192,6 +192,7 @@ func (r *disasterRun) fillReplicaSite() {
 
 // fillPrimarySite rewrites the volume while its points cannot leave. Hosts must not notice.
 func (r *disasterRun) fillPrimarySite() {
+	r.prod.run("snapshot schedule e7.1 --when-full delete")
 	must(r.t, r.dr.l.CutLink())
 	free, data := r.prod.fill(), newImage(256*mib)
 	data.change(r.prod, 64*mib, 192*mib)

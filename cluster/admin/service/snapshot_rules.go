@@ -10,6 +10,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -45,12 +46,19 @@ func (s *Service) SetSnapshotRule(ctx context.Context, x api.SnapshotRule, opt a
 	if err != nil {
 		return nil, err
 	}
+	after, r := before.DryRun(c)
+	if r.Err != nil {
+		return nil, fail(string(refusal.CodeOf(r.Err)), "", "%v", r.Err)
+	}
 	result := newResult(opt.DryRun)
-	describeRule(before, st.Cluster.Volumes, c, result)
-	return result, s.cluster.apply(ctx, c, result)
+	describeRule(before, after, st.Cluster.Volumes, c, result)
+	if !opt.DryRun {
+		_, err = s.cluster.propose(ctx, c)
+	}
+	return result, err
 }
 
-func describeRule(before *membership.State, volumes []report.VolumeStatus, c *membership.SnapshotRule,
+func describeRule(before, after *membership.State, volumes []report.VolumeStatus, c *membership.SnapshotRule,
 	result *api.Result) {
 	subject := "Every volume"
 	if c.Label != "" {
@@ -64,10 +72,6 @@ func describeRule(before *membership.State, volumes []report.VolumeStatus, c *me
 		return
 	case want.Off():
 		result.Effects = []string{"The schedule is removed. Its snapshots stay, unless another schedule applies."}
-	}
-	after, r := before.DryRun(c)
-	if r.Err != nil {
-		return // the caller gets the same error
 	}
 	var selected, thick, lowered []string
 	for _, v := range before.Volumes {

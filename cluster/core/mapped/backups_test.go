@@ -39,9 +39,17 @@ func TestTheSnapshotOfABackupBelongsToItsSeries(t *testing.T) {
 	v.beginReceive() // the volume still counts as empty
 }
 
+func TestANewVolumeReceivesAlthoughARuleHasTakenASnapshot(t *testing.T) {
+	v := newVolume(t)
+	v.commit(&membership.SnapshotRule{Schedule: membership.SetSchedule{Daily: 1}})
+	v.run(2 * second)
+	expect(t, "snapshots", len(v.stored()), 1)
+	v.beginReceive()
+}
+
 func TestTheSnapshotOfABackupGivesWayOnlyIfThatHelps(t *testing.T) {
 	for overwritten, deleted := range map[int]bool{1: false, 100: true} {
-		v := newVolume(t)
+		v := newVolume(t).givingWay()
 		v.write(0, 100, 1)
 		v.takeBackup()
 		v.write(0, overwritten, 2)

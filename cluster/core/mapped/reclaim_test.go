@@ -16,6 +16,12 @@ func (v *served) givingWay() *served {
 	return v
 }
 
+func newMemberGivingWay(t *testing.T) *served {
+	v := newMember(t)
+	v.commit(&membership.GroupSchedule{Group: 1, Schedule: membership.SetSchedule{Delete: true}})
+	return v
+}
+
 func TestAFullVolumeDeletesNothingByDefault(t *testing.T) {
 	for name, hold := range map[string]func(*served){
 		"a scheduled snapshot":            func(v *served) { v.hold("a", blockmap.Scheduled, 100) },
@@ -165,7 +171,7 @@ func TestTheReportSaysWhyEachSnapshotIsKept(t *testing.T) {
 		"promoted": {blockmap.Received, nothing, wire.HoldPoints},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := newVolume(t)
+			v := newVolume(t).givingWay()
 			v.hold("a", c.flags, 3)
 			c.use(v)
 			v.run(second)
@@ -180,7 +186,7 @@ func TestTheReportSaysWhyEachSnapshotIsKept(t *testing.T) {
 
 // The estimate counts later writes, so it misses the blocks that hosts have trimmed.
 func TestMeasuringFindsWhatTheEstimateMisses(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	expect(t, "measures without snapshots", v.Map.Measure(), false)
 	v.write(0, 100, 1)
 	v.snapshot("a")
@@ -200,7 +206,7 @@ func TestMeasuringFindsWhatTheEstimateMisses(t *testing.T) {
 
 // newGiver returns a volume whose second part is needed only for the blocks that hold keeps.
 func newGiver(t *testing.T, hold func(*served)) *served {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	v.growPool(2)
 	hold(v)
 	v.run(second)
@@ -291,7 +297,7 @@ func TestAnEvictionWaitsForTheOtherMembers(t *testing.T) {
 		"deleting for very long": {deleting: true, afterNs: evictionMaxNs},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := newMember(t)
+			v := newMemberGivingWay(t)
 			v.write(0, 100, 1)
 			oldest := v.takeSet("a", membership.SetScheduled)
 			v.write(0, 100, 2)
@@ -324,7 +330,7 @@ func TestAMemberDeletesOnlyItsPartOfAnEvictedPoint(t *testing.T) {
 		"without a lease": {func(v *served) { v.leaseLost = true; v.run(second) }, "a b"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := newVolume(t)
+			v := newVolume(t).givingWay()
 			set := membership.SetOf(v.take("a", blockmap.Received).ID)
 			v.take("b", blockmap.Received)
 			v.setLink(blockmap.Link{Keep: blockmap.Schedule{Hourly: 9}})
@@ -341,7 +347,7 @@ func TestAMemberDeletesOnlyItsPartOfAnEvictedPoint(t *testing.T) {
 }
 
 // newSpilled returns a volume that needs only its first part, but has block 999 in its second.
-func newSpilled(t *testing.T) *served { return newVolume(t).spill() }
+func newSpilled(t *testing.T) *served { return newVolume(t).givingWay().spill() }
 
 func (v *served) spill() *served {
 	v.fill(0, 1)
@@ -382,7 +388,7 @@ func TestAShrinkIsCancelledWhenHostsNeedTheSpace(t *testing.T) {
 }
 
 func TestSnapshotsThatShareTheirBlocksWithAPointGoFirst(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	v.write(0, 100, 1)
 	v.take("a", blockmap.Scheduled)
 	v.take("point", blockmap.Received)
@@ -399,7 +405,7 @@ func TestASnapshotGoesIfAWaitingOverwriteThenNeedsNoSpace(t *testing.T) {
 		block int
 		left  string
 	}{"an overwrite": {0, ""}, "a new block": {1000, "a"}} {
-		v := newVolume(t)
+		v := newVolume(t).givingWay()
 		v.fill(0, 1)
 		v.take("a", blockmap.Scheduled)
 		expect(t, name, v.await(v.startWrite(c.block, 1, 2)).Kind, raid.DoneDropped)
@@ -439,7 +445,7 @@ func TestNoSnapshotIsDeletedForSpaceWhileThatCannotBeJudged(t *testing.T) {
 }
 
 func TestACountOfWhatADeletionFreesExpires(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	a := []blockmap.Snapshot{v.hold("a", blockmap.Scheduled, 100)}
 	known := func() bool {
 		_, known := v.Map.freedBy(a, allBlocks)
@@ -464,7 +470,7 @@ func TestTheNewestSetGivesWayOnlyForAMemberThatIsStuck(t *testing.T) {
 		"not full yet":       {wire.PoolReport{Short: true}, wire.HoldNewest},
 		"no host writes":     {wire.PoolReport{Full: true}, wire.HoldNewest},
 	} {
-		v := newMember(t)
+		v := newMemberGivingWay(t)
 		v.takeSet("a", membership.SetScheduled)
 		v.run(turnNs)
 		v.Map.FollowSiblings(Siblings{&c.sibling}, v.log)
@@ -474,7 +480,7 @@ func TestTheNewestSetGivesWayOnlyForAMemberThatIsStuck(t *testing.T) {
 }
 
 func TestASetWithAPinnedMemberNeverGivesWay(t *testing.T) {
-	v := newMember(t)
+	v := newMemberGivingWay(t)
 	other := v.create(true)
 	set := v.takeSet("a", membership.SetScheduled)
 	row := v.State.Groups.Set(set)
@@ -486,7 +492,7 @@ func TestASetWithAPinnedMemberNeverGivesWay(t *testing.T) {
 }
 
 func TestAnEvictionWhoseProposalIsLostIsRepeated(t *testing.T) {
-	v := newMember(t)
+	v := newMemberGivingWay(t)
 	v.write(0, 100, 1)
 	v.takeSet("a", membership.SetScheduled)
 	v.write(0, 100, 2)
@@ -526,7 +532,7 @@ func TestASmallDeletionIsMadeOnlyIfWritesResume(t *testing.T) {
 		"it lets writes resume": {40, true, ""},
 		"they would still wait": {0, true, "a"},
 	} {
-		v := newVolume(t)
+		v := newVolume(t).givingWay()
 		v.hold("a", blockmap.Scheduled, 30)
 		v.write(30, 660-c.free-30, 3)
 		if c.refused {
@@ -539,7 +545,7 @@ func TestASmallDeletionIsMadeOnlyIfWritesResume(t *testing.T) {
 }
 
 func TestAPointThatGainsTooLittleIsNotOffered(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	v.holdPoint(1)
 	v.fill(100, 3)
 	v.Map.ReleasePoints(v.log)
@@ -553,7 +559,7 @@ func TestAPointThatGainsTooLittleIsNotOffered(t *testing.T) {
 }
 
 func TestNoPointIsReleasedWhileTheVolumeIsBusy(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	v.holdPoint(100)
 	v.fill(100, 3)
 	v.Map.upkeep.busy = true
@@ -601,7 +607,7 @@ func TestAVolumeThatReturnsSpaceDeletesNothingMeanwhile(t *testing.T) {
 func TestAManualSnapshotAndADiscardedCopyAreNotOffered(t *testing.T) {
 	v := newGiver(t, func(v *served) { v.hold("a", 0, 300) })
 	expect(t, "a manual snapshot", v.Space.Offer, wire.Offer{})
-	v = newVolume(t)
+	v = newVolume(t).givingWay()
 	v.step(v.beginReceive())
 	v.must(request{Op: wire.SnapshotAbort})
 	v.run(second)
@@ -609,7 +615,7 @@ func TestAManualSnapshotAndADiscardedCopyAreNotOffered(t *testing.T) {
 }
 
 func TestWhyPointsAreKept(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	v.take("old", blockmap.Received)
 	v.snapshot("manual")
 	current := v.take("current", blockmap.Received)
@@ -648,7 +654,7 @@ func TestWhenSnapshotsAreMeasuredAgain(t *testing.T) {
 }
 
 func TestACountRunsOnceAndStopsAtEnough(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	list := []blockmap.Snapshot{v.hold("a", 0, 100), v.hold("b", 0, 100)}
 	jobs := v.Map.last
 	for range 3 {
@@ -663,7 +669,7 @@ func TestACountRunsOnceAndStopsAtEnough(t *testing.T) {
 }
 
 func TestACountContinuesAfterASnapshotWithALostMap(t *testing.T) {
-	v := newVolume(t)
+	v := newVolume(t).givingWay()
 	list := []blockmap.Snapshot{v.hold("a", 0, 10), v.hold("b", 0, 20)}
 	v.restart()
 	v.Map.freedBy(list[1:], allBlocks) // its map is cached afterwards
@@ -691,7 +697,7 @@ func TestAMemberConfirmsAnEvictionOnlyWhenItsSpaceIsFree(t *testing.T) {
 			v.Map.upkeep.busy = true
 		}, false},
 	} {
-		v := newMember(t)
+		v := newMemberGivingWay(t)
 		set := v.takeSet("a", membership.SetScheduled)
 		c.state(v, set)
 		v.runBusy(5 * turnNs)

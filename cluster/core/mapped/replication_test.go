@@ -113,7 +113,7 @@ func TestARehearsalForAGroupLooksAtTheHosts(t *testing.T) {
 }
 
 func TestAPointIsListedAsPinnedAndTemporary(t *testing.T) {
-	v := newPrimary(t)
+	v := newPrimary(t).givingWay()
 	v.snapshot("manual")
 	expect(t, "an offered point", v.mustCommand(replication.Request{Op: replication.OpSync}).Offered.Number, 2)
 	v.run(second)
@@ -175,7 +175,7 @@ func TestAFullMemberKeepsAPointOfWhichAnotherPartIsInUse(t *testing.T) {
 		}, ""},
 	} {
 		t.Run(name, func(t *testing.T) {
-			v := newVolume(t)
+			v := newVolume(t).givingWay()
 			other := v.create(true)
 			v.commit(&membership.GroupCreate{Name: "vm", Volumes: []raid.VolumeID{v.ID, other.ID}})
 			part := v.hold("a", blockmap.Received, 100)

@@ -109,8 +109,10 @@ func (c *snapshotCall) begin(t *wire.TransferRequest) {
 			open = nil // NVMe hosts count as open from the attach on, but have had nothing to mount
 		}
 		target := transfer.Target{Has: *has, Open: len(open) > 0}
-		if has.Empty && h.Base == [16]byte{} { // a schedule may have backed up the new volume already
-			target.Has.Snapshots = slices.DeleteFunc(slices.Clone(has.Snapshots), c.m.Member.ofBackup)
+		if has.Empty && h.Base == [16]byte{} { // schedules may have reached the new volume already
+			target.Has.Snapshots = slices.DeleteFunc(slices.Clone(has.Snapshots), func(s blockmap.Snapshot) bool {
+				return c.m.Member.ofBackup(s) || (s.Flags&blockmap.Scheduled != 0 && s.Same)
+			})
 		}
 		out.Has, err = target.Fits(h)
 		out.Same = slices.ContainsFunc(has.Snapshots, func(s blockmap.Snapshot) bool { return s.ID == h.ID && s.Same })

@@ -169,8 +169,8 @@ A scheduled group snapshot expires, or is deleted by --when-full delete, only as
 		RunE: aboutGroup(env.node, func(cmd *cobra.Command, _ []string, g *api.Group) error {
 			want := api.Schedule(f.over(cmd, wire.Schedule(g.Schedule)))
 			if f.needsCounts(wire.Schedule(want), want != g.Schedule) {
-				const format = "group %s needs a schedule for that: give --hourly, --daily or --weekly as well"
-				return &api.Error{Code: api.CodeInvalid, Message: fmt.Sprintf(format, g.Name)}
+				return refusal.Refuse(refusal.Invalid, "Give --hourly, --daily or --weekly as well.",
+					"group %s needs a schedule for that", g.Name)
 			}
 			show := func(have *api.Schedule) error {
 				return env.out.print(cmd, have, func(w io.Writer) {
