@@ -193,7 +193,8 @@ func (d *hostDisk) mayBeHalfFilled(x store.Damage) bool {
 		return true // all processes have ended: nobody can tell
 	}
 	volumes := d.h.w.checks.latest // as the last processes have left them
-	if s != nil {
+	// A process that is just joining has an empty state.
+	if s != nil && s.Volume(x.Volume) != nil {
 		volumes = s.Volumes
 	}
 	i := slices.IndexFunc(volumes, func(v *membership.Volume) bool { return v.ID() == x.Volume })
