@@ -126,7 +126,7 @@ func (c *Clone) collect(o *op, l uint64, inherited bool, missing *Range) {
 		}
 		return
 	}
-	if !inherited {
+	if !inherited || c.recall(o, l) {
 		return
 	}
 	if missing.To != l || missing.To-missing.From == FetchBlocksMax {
@@ -134,6 +134,18 @@ func (c *Clone) collect(o *op, l uint64, inherited bool, missing *Range) {
 		missing.From = l
 	}
 	missing.To = l + 1
+}
+
+// recall gives a request an inherited block, and reports whether that needed no fetch.
+func (c *Clone) recall(o *op, l uint64) bool {
+	if c.m.cfg.Inherited == nil {
+		return false
+	}
+	b := c.m.cfg.Inherited(l, o.sent.background)
+	if b != nil {
+		o.receive(Range{l, l + 1}, b)
+	}
+	return b != nil
 }
 
 // receive gives a waiting request the blocks of a reply that it covers.

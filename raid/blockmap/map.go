@@ -24,6 +24,10 @@ type Config struct {
 	// nil, all of them may.
 	Written func(nowNs int64, offset uint64) (pieces []raid.Piece, end uint64, ok bool)
 
+	// Inherited returns a block of a clone's origin if that is in memory, and otherwise nil. The
+	// block is immutable. The function may be nil.
+	Inherited func(block uint64, background bool) []byte
+
 	// BatchBlocks is the owner's method of that name. It limits streams and moves, and may be nil.
 	BatchBlocks func() int
 

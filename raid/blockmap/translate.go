@@ -157,9 +157,10 @@ func (o *op) readOld(m *Map, x *item) bool {
 		return true
 	}
 	if x.inherited {
-		if o.old[x.old] = o.inherit.block(x.l - o.first); o.old[x.old] == nil {
+		if o.inherit.block(x.l-o.first) == nil && !m.Clone.recall(o, x.l) {
 			m.Clone.await(o, Range{x.l, x.l + 1})
 		}
+		o.old[x.old] = o.inherit.block(x.l - o.first)
 		return o.old[x.old] != nil
 	}
 	number, i := o.number, x.old

@@ -6,7 +6,8 @@ import (
 )
 
 // The volumes that a node owns share its cache. Those that are in use get most of it, so that idle
-// volumes do not slow a busy one down.
+// volumes do not slow a busy one down. Clones pool half of their shares for the blocks that they
+// inherit.
 
 const (
 	cacheUseNs   = 10 * second // a volume counts as in use for this long after a read or write
@@ -60,6 +61,7 @@ func (c *cacheShares) divide(fr *Front) {
 	if users > 0 {
 		idle /= idleFraction
 	}
+	inherited := 0
 	for _, v := range owned {
 		bytes := idle
 		if v.heard.cached {
@@ -68,8 +70,12 @@ func (c *cacheShares) divide(fr *Front) {
 		if most := fr.cfg.CacheVolumeBytes; most > 0 {
 			bytes = min(bytes, most)
 		}
+		if v.Conf.Origin.Pins() {
+			inherited, bytes = inherited+bytes/2, bytes-bytes/2
+		}
 		v.setCache(bytes)
 	}
+	fr.Mapped.SetOriginCacheBytes(inherited)
 }
 
 // setCache gives a volume its share. A block map takes what it can use of that, a quarter at most.

@@ -112,12 +112,15 @@ type Node struct {
 	now    int64
 	maps   map[raid.VolumeID]*Map // of the volumes that are owned here; only for lookups
 	clones cloneIndex
+
+	origins originCache
 }
 
 // NewNode returns a Node without volumes.
 func NewNode(cfg Config) *Node {
 	n := &Node{Config: cfg, maps: map[raid.VolumeID]*Map{}}
 	n.Groups.node = n
+	n.origins.blocks, n.origins.flights = map[originBlock]*cachedReply{}, map[originRange]*flight{}
 	n.shrinks.job, n.defragments.job = owner.ReclaimJob, owner.DefragmentJob
 	return n
 }

@@ -40,11 +40,34 @@ func (o *Origin) send(f blockmap.Fetch) {
 		return
 	}
 	q.Epoch = parent.Data.Epoch
+	forHosts := !f.Background && !f.Ranges && f.To > f.From
+	if forHosts && o.node.origins.join(o.node.now, o.id(), &q) {
+		return
+	}
 	if m := o.node.MapOf(origin.Parent); m != nil {
 		m.Fetches.Take(o.node.ID, q)
 	} else if to := parent.Data.Owner; to != 0 && to != o.node.ID {
 		o.node.Wants.Fetches = append(o.node.Wants.Fetches, FetchOut{to, &wire.PeerMessage{Fetch: new(q)}})
 	}
+}
+
+// id names what the clone inherits at present.
+func (o *Origin) id() originID {
+	origin := o.v.Conf.Origin
+	id := originID{snapshot: origin.Snapshot, parent: origin.Parent}
+	for origin != nil {
+		ancestor := o.node.Known.State.Volume(origin.Parent)
+		if ancestor == nil {
+			break
+		}
+		id.rewinds, origin = id.rewinds+uint64(ancestor.Data.Rewinds), ancestor.Origin
+	}
+	return id
+}
+
+// cached returns an inherited block that the node has fetched before, or nil.
+func (o *Origin) cached(block uint64, background bool) []byte {
+	return o.node.origins.block(o.id(), block, background)
 }
 
 // Fetched takes the parent's reply. Snapshots never change, so a late or repeated one is valid.
@@ -54,6 +77,13 @@ func (o *Origin) Fetched(r *wire.Fetched) {
 	tooLong := !r.Ranges && blocks > blockmap.FetchBlocksMax
 	if !fromOrigin || tooLong {
 		return
+	}
+	if !r.Ranges {
+		for _, clone := range o.node.origins.arrive(o.id(), r) {
+			if m := o.node.MapOf(clone); m != nil {
+				m.Origin.Fetched(r)
+			}
+		}
 	}
 	o.answeredNs = o.node.now
 	o.missing = r.Outcome == wire.FetchMissing

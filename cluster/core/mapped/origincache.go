@@ -1,0 +1,150 @@
+package mapped
+
+import (
+	"bytes"
+	"container/list"
+	"maps"
+	"slices"
+
+	"clade/cluster/core/wire"
+	"clade/raid"
+)
+
+// Many clones read the same blocks of one template. So a node keeps the blocks that it has fetched
+// for all its clones, and sends only one of several equal fetches.
+
+// originID names the contents of a snapshot. Only a rewind or a salvage, of its volume or of one
+// that it inherits from, can change them.
+type originID struct {
+	snapshot [16]byte
+	parent   raid.VolumeID
+	rewinds  uint64 // of all those volumes
+}
+
+// originCache holds the replies to the fetches of hosts. It evicts the oldest reply that has not
+// been used since its last turn, so a host that reads a whole template displaces little.
+type originCache struct {
+	limit, bytes int
+	blocks       map[originBlock]*cachedReply
+	replies      list.List // of *cachedReply, from the next to be evicted
+
+	flights  map[originRange]*flight
+	tidiedNs int64
+}
+
+type originBlock struct {
+	originID
+	block uint64
+}
+
+type originRange struct {
+	originID
+	from, to uint64
+}
+
+type cachedReply struct {
+	originRange
+	data []byte // immutable; empty: zeros
+	used bool
+}
+
+// flight is a fetch that has been sent.
+type flight struct {
+	epoch   raid.Epoch // of the parent
+	sender  raid.VolumeID
+	sentNs  int64
+	waiting []raid.VolumeID // other clones that get its reply
+}
+
+const (
+	// indexBytes is about what a block costs besides its data.
+	indexBytes = 160
+	// joinNs is how long a fetch serves other clones too. It ends before a clone repeats a fetch.
+	joinNs = 200 * ms
+	// flightNs is how long a reply is awaited for the cache.
+	flightNs = 2 * second
+)
+
+func (r *cachedReply) cost() int { return len(r.data) + int(r.to-r.from)*indexBytes }
+
+// SetOriginCacheBytes sets the memory for the blocks that clones inherit.
+func (n *Node) SetOriginCacheBytes(bytes int) {
+	n.origins.limit = bytes
+	n.origins.evict()
+}
+
+// block returns a cached block, or nil. Only the use by a host keeps it in the cache.
+func (c *originCache) block(id originID, block uint64, background bool) []byte {
+	r := c.blocks[originBlock{id, block}]
+	if r == nil {
+		return nil
+	}
+	r.used = r.used || !background
+	if len(r.data) == 0 {
+		return zeroPiece[:raid.BlockBytes]
+	}
+	return r.data[(block-r.from)*raid.BlockBytes:][:raid.BlockBytes]
+}
+
+// join reports whether an equal fetch has just been sent, whose reply the clone will get too.
+// Otherwise the caller sends this one.
+func (c *originCache) join(nowNs int64, id originID, f *wire.Fetch) bool {
+	if nowNs-c.tidiedNs >= flightNs {
+		c.tidiedNs = nowNs
+		maps.DeleteFunc(c.flights, func(_ originRange, x *flight) bool { return nowNs-x.sentNs >= flightNs })
+	}
+	key := originRange{id, f.From, f.To}
+	x := c.flights[key]
+	if x == nil || x.epoch != f.Epoch {
+		c.flights[key] = &flight{epoch: f.Epoch, sender: f.Clone, sentNs: nowNs}
+		return false
+	}
+	if x.sender == f.Clone || nowNs-x.sentNs >= joinNs { // the first one may be lost
+		x.sender, x.sentNs = f.Clone, nowNs
+		return false
+	}
+	if !slices.Contains(x.waiting, f.Clone) {
+		x.waiting = append(x.waiting, f.Clone)
+	}
+	return true
+}
+
+// arrive caches the reply to a fetch that join has seen, and returns the clones that have joined it.
+func (c *originCache) arrive(id originID, r *wire.Fetched) (waiting []raid.VolumeID) {
+	key := originRange{id, r.From, r.To}
+	x := c.flights[key]
+	if x == nil || x.epoch != r.Epoch { // it may be from before a rewind
+		return nil
+	}
+	delete(c.flights, key)
+	complete := len(r.Data) == 0 || uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes
+	if r.Outcome == wire.FetchOK && complete && c.limit > 0 {
+		cached := &cachedReply{originRange: key, data: bytes.Clone(r.Data)} // r.Data may pin a larger buffer
+		for block := r.From; block < r.To; block++ {
+			c.blocks[originBlock{id, block}] = cached
+		}
+		c.bytes += cached.cost()
+		c.replies.PushBack(cached)
+		c.evict()
+	}
+	return x.waiting
+}
+
+func (c *originCache) evict() {
+	for c.bytes > c.limit {
+		oldest := c.replies.Front()
+		r, _ := oldest.Value.(*cachedReply)
+		if r.used {
+			r.used = false
+			c.replies.MoveToBack(oldest)
+			continue
+		}
+		c.replies.Remove(oldest)
+		c.bytes -= r.cost()
+		for block := r.from; block < r.to; block++ {
+			if key := (originBlock{r.originID, block}); c.blocks[key] == r { // a later reply may overlap it
+				delete(c.blocks, key)
+			}
+		}
+	}
+}
