@@ -16,7 +16,7 @@ import (
 var commands = byName(
 	operators[ClusterInit]("cluster_init"),
 	operators[NodeJoin]("node_join"),
-	operators[NodeInvite]("node_invite").grantsAccess(),
+	operators[NodeInvite]("node_invite"),
 	core[NodeUninvite]("node_uninvite"),
 	operators[NodeKey]("node_key"),
 	operators[NodeLeave]("node_leave"),
@@ -101,8 +101,8 @@ var commands = byName(
 	core[SetLose]("set_lose"),
 	operators[SetDelete]("set_delete"),
 
-	nodes[RepositorySet]("repository_set").grantsAccess(),
-	nodes[RepositoryRemove]("repository_remove").grantsAccess(),
+	nodes[RepositorySet]("repository_set"),
+	nodes[RepositoryRemove]("repository_remove"),
 	nodes[BackupSchedule]("backup_schedule"),
 	nodes[BackupRequest]("backup_request"),
 	nodes[BackupRestore]("backup_restore"),
@@ -144,12 +144,12 @@ var commands = byName(
 	core[VotersBegin]("voters_begin"),
 	core[VotersEnd]("voters_end"),
 	operators[SetFeatureLevel]("feature_level"),
-	operators[TokenCreate]("token_create").grantsAccess(),
-	operators[TokenRevoke]("token_revoke").grantsAccess(),
+	operators[TokenCreate]("token_create"),
+	operators[TokenRevoke]("token_revoke"),
 	core[MountJoinSecret]("mount_join_secret"),
 	core[MountToken]("mount_token"),
 	core[MountedTokenUsed]("mounted_token_used"),
-	nodes[SetAlerts]("set_alerts").grantsAccess(),
+	nodes[SetAlerts]("set_alerts"),
 	nodes[Note]("note"),
 	core[ReplicationEdit]("replication"),
 
@@ -163,7 +163,6 @@ type row struct {
 	name  string
 	empty func() Body // nil: this release does not implement it
 	by    proposer
-	keys  bool // it creates or revokes credentials
 }
 
 type proposer uint8
@@ -202,11 +201,6 @@ func core[T any, P interface {
 	Body
 }](name string) row {
 	return row{name: name, empty: func() Body { return P(new(T)) }}
-}
-
-func (r row) grantsAccess() row {
-	r.keys = true
-	return r
 }
 
 func byName(rows ...row) map[string]row {
@@ -248,7 +242,3 @@ func ParseCommand(typ string, body []byte) (Body, error) {
 	}
 	return b, nil
 }
-
-// GrantsAccess reports whether a command changes credentials: tokens, invites, repositories and
-// alert targets.
-func GrantsAccess(typ string) bool { return commands[typ].keys }

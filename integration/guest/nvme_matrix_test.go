@@ -128,7 +128,7 @@ func (h *matrixHost) failover() {
 
 // largeDiscard: Linux 5.10 ignores the limit that a target states for the size of a discard.
 func (h *matrixHost) largeDiscard() {
-	h.clade("volume grow db --size 4GiB")
+	h.clade("volume grow db --size 4GiB --yes")
 	h.sh(`device=$(%s); places="0 300000 700000 1048575"
 		for at in $places; do dd if=/dev/urandom of=$device bs=4k seek=$at count=1 oflag=direct; done
 		/sbin/blkdiscard -f $device; head -c 4096 /dev/zero > /tmp/zeros

@@ -146,7 +146,7 @@ func TestTheLifeOfALargeVolume(t *testing.T) {
 	})
 	c.calmStep("grow", func() {
 		size += size / 32
-		c.run("volume grow large --size %d", size)
+		c.run("volume grow large --yes --size %d", size)
 		c.writeMarks(size - markBytes)
 	})
 	c.step("failover and return", func() {

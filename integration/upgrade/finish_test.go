@@ -1,6 +1,7 @@
 package upgrade
 
 import (
+	"regexp"
 	"strings"
 	"testing"
 
@@ -54,7 +55,8 @@ func levelWaits(t *testing.T, before, now string, level int) {
 	n1.must(now, "upgrade", "finish") // nothing is left to ask
 
 	n3 := newNode(t, "n3")
-	n3.refused("upgrade it first", before, "join", n1.addr, "--node", "n3", "--advertise", n3.addr)
+	token := regexp.MustCompile(`clade join (\S+)`).FindStringSubmatch(n1.must(now, "node", "invite"))[1]
+	n3.refused("upgrade it first", before, "join", token, "--node", "n3", "--advertise", n3.addr)
 	n2.stop()
 	if out, code := n2.command(before, "serve"); code == 0 || !strings.Contains(out, "unknown to this binary") {
 		t.Errorf("the previous release serves again: exit code %d\n%s", code, out)
