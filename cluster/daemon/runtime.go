@@ -73,6 +73,8 @@ type Options struct {
 	// BeginTurn, if set, is called before each turn of the core loop, and its result afterwards.
 	// continues is false if another goroutine has taken over the loop meanwhile.
 	BeginTurn func() (end func(continues bool))
+	// Physical says that no hypervisor can pause the node apart from the others, whatever its CPU says.
+	Physical bool
 	// FaultSocket lets the admin API inject faults into disks.
 	FaultSocket bool
 	Mounted     MountedFiles
@@ -263,6 +265,7 @@ func (r *Runtime) newNode(caught bool) error {
 		ID: r.id.Node, Cluster: r.id.Cluster, Shelf: r.id.Shelf, Storage: r.raft, Revoked: revoked, Clients: r.clients.load(),
 		Info:      r.cfg.NodeInfo(len(macs)),
 		Release:   Release(),
+		Virtual:   !r.opt.Physical && mayBeVirtual(),
 		NVMe:      nvmeOptions(r.cfg.NVMe),
 		ProofTerm: r.state.Proof(r.id.Cluster, r.id.Node),
 		Paths:     len(macs), PathMACs: macs, Seed: binary.LittleEndian.Uint64(seed[:]),

@@ -73,8 +73,10 @@ type InitOptions struct {
 	MTUs []int
 	// DryRun runs the checks, and changes neither Dir nor a disk.
 	DryRun bool
-	// Strict makes new volumes strict by default.
-	Strict bool
+	// Strict and NotStrict choose the default of new volumes, which otherwise follows the nodes.
+	Strict, NotStrict bool
+	// OpenVolumes lets every host use new volumes, as in a lab.
+	OpenVolumes bool
 	// Secret is the join secret. With one, Init creates no token.
 	Secret secure.Secret
 	// Nodes is the number of machines that the cluster waits for: see membership.AwaitNodes.
@@ -196,13 +198,16 @@ func appendDisk(done []diskformat.Added, p *diskformat.Device, id datadir.Identi
 	return append(done, r), nil
 }
 
-// proposeSettings records the options that differ from a new cluster's defaults.
+// proposeSettings records the settings of the new cluster.
 func (f *founder) proposeSettings(opt *InitOptions) (err error) {
-	if opt.Nodes > 0 {
+	if !opt.OpenVolumes {
+		_, err = f.propose(&membership.SetDefaultAccess{Closed: true})
+	}
+	if err == nil && opt.Nodes > 0 {
 		_, err = f.propose(&membership.AwaitNodes{Count: opt.Nodes})
 	}
-	if err == nil && opt.Strict {
-		_, err = f.propose(&membership.SetDefaultStrict{On: true})
+	if err == nil && (opt.Strict || opt.NotStrict) {
+		_, err = f.propose(&membership.SetDefaultStrict{On: opt.Strict})
 	}
 	if err == nil && opt.Rack != "" {
 		_, err = f.propose(&membership.SetRack{Node: f.id.Node, Rack: opt.Rack})

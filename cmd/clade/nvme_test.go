@@ -108,7 +108,7 @@ func TestNVMeWithoutASAN(t *testing.T) {
 	t.Parallel()
 	s := oneNVMeNode(t)
 	n := &oneNode{script: s.script}
-	s.expect("n1", "volume create db --size 4MiB --thin", "clade volume attach db HOST --nvme")
+	s.expect("n1", "volume create db --size 4MiB --thin", "clade host connect db --transport nvme")
 	s.expect("n1", "volume list", "(none)")
 	key := n.ok(nil, addWeb+" --mac 02:00:00:00:00:01")
 	s.both("n1", "volume attach db web", "--nvme", "[exit 4]")

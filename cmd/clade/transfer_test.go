@@ -23,7 +23,14 @@ type oneNode struct {
 // newOneNode has a small disk, because formatting writes the whole journal and a start reads it.
 func newOneNode(t *testing.T) *oneNode { return newOneNodeWith(t, "512MiB") }
 
+// newOneNodeWith lets the host use every new volume.
 func newOneNodeWith(t *testing.T, diskSize string) *oneNode {
+	n := newUnconfiguredNode(t, diskSize)
+	n.ok(nil, "volume default-access open")
+	return n
+}
+
+func newUnconfiguredNode(t *testing.T, diskSize string) *oneNode {
 	n := &oneNode{script: newScript(t)}
 	n.ok(nil, "init --shelf 7 --node n1 --advertise n1.example:7770 --sectors 16 "+
 		"--disk "+n.work+"/a --force --disk-size "+diskSize)

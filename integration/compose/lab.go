@@ -132,7 +132,7 @@ func (l *containers) up(ctx context.Context) error {
 	}
 	l.volumes = 1
 	_, err = l.clade(ctx, "n1", "volume", "create", "--slot", fmt.Sprint(story.Slot),
-		"--size", volumeSize, "--layout", "2+1")
+		"--size", volumeSize, "--layout", "2+1", "--access", "open") // the client's MAC is up to Docker
 	if err != nil {
 		return err
 	}

@@ -97,7 +97,7 @@ func readme(t *testing.T, top string) (lines []typed) {
 func TestReadme(t *testing.T) {
 	top := wanted(t)
 	lines := readme(t, top)
-	if len(lines) > 9 {
+	if len(lines) > 10 {
 		t.Errorf("%d commands from nothing to a mounted volume: %q", len(lines), lines)
 	}
 	deb := build(t, top, "")
@@ -109,13 +109,16 @@ func TestReadme(t *testing.T) {
 		m.put(deb, "/root/clade_"+daemon.Version+"-1_amd64.deb")
 		machines[name] = m
 	}
-	join := ""
+	join, address := "", "e7.1"
 	for _, l := range lines {
 		m := machines[l.at]
 		if m == nil {
 			if !strings.HasPrefix(l.line, "apt install") { // the guest has no apt
-				s.mount(deb, l.line)
+				s.mount(deb, strings.ReplaceAll(l.line, "e7.1", address), machines["n1"])
 			}
+			continue
+		}
+		if l.line == "clade host add ..." { // mount has done that
 			continue
 		}
 		line := strings.Replace(l.line, "clade join ...", join, 1)
@@ -125,6 +128,9 @@ func TestReadme(t *testing.T) {
 		}
 		if strings.Contains(line, "volume create") && !strings.Contains(screen, "layout 2+1") {
 			t.Error("the volume is not spread over all machines")
+		}
+		if found := regexp.MustCompile(`volume (e\d+\.1) `).FindStringSubmatch(screen); found != nil {
+			address = found[1]
 		}
 		if found := regexp.MustCompile(`clade join \S+`).FindString(screen); found != "" {
 			join = found
@@ -139,7 +145,8 @@ func TestReadme(t *testing.T) {
 
 // mount runs a line on a host with the package's program and Linux' own driver, and checks that a
 // file system is mounted then. A guest has its modules in a directory of its own.
-func (s *site) mount(deb, line string) {
+// The line fails the first time, and prints a command for the node.
+func (s *site) mount(deb, line string, node *machine) {
 	t := s.t
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Minute)
@@ -158,7 +165,14 @@ func (s *site) mount(deb, line string) {
 rm -f /bin/modprobe /sbin/modprobe
 printf '#!/bin/sh\nmodule=$1; shift; insmod /modules/$module.ko "$@"\n' > /bin/modprobe
 cp /dev/vda /bin/clade; chmod +x /bin/clade /bin/modprobe
-set -x
+if (`+line+`) 2>&1; then exit 1; fi`)
+	must(t, err)
+	attach := regexp.MustCompile(`clade host add .*`).FindString(out)
+	if attach == "" {
+		t.Fatalf("the host prints no command for the node:\n%s", out)
+	}
+	node.run(strings.TrimSpace(attach))
+	out, err = host.Run(ctx, `set -x
 `+line+`
 grep -x 86400 /sys/module/aoe/parameters/aoe_deadsecs && grep etherd /proc/mounts`)
 	t.Logf("\nhost# %s\n%s", line, out)

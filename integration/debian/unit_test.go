@@ -94,7 +94,7 @@ func TestNodeUnderThePackagedUnit(t *testing.T) {
 	m := s.bootWithUnit()
 	m.run(`clade init --cluster lab --shelf 7 --node n1 --advertise 192.168.7.2:7770 --san eth1 --disk /dev/loop[0-9]*
 		clade serve >/lab.log 2>&1 &
-		` + untilHealthy + `; clade volume create --slot 1 --size 64MiB --layout 1+0`)
+		` + untilHealthy + `; clade volume create --slot 1 --size 64MiB --layout 1+0 --access open`)
 	inLab := s.ioPath(m)
 	if !slices.Contains(inLab, "io_submit") {
 		t.Fatalf("the lab node uses no asynchronous I/O: %q\n%s", inLab, m.run(`cat /lab.log`))

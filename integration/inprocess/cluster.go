@@ -47,7 +47,8 @@ func (c *Cluster) Prepare(ctx context.Context, node setup.JoinOptions) error {
 		_, err := setup.Join(ctx, node)
 		return err
 	}
-	out, err := setup.Init(setup.InitOptions{Dir: node.Dir, Cluster: c.Name, Shelf: c.Shelf,
+	out, err := setup.Init(setup.InitOptions{OpenVolumes: true,
+		Dir: node.Dir, Cluster: c.Name, Shelf: c.Shelf,
 		SectorCount: c.SectorCount, Witness: node.Witness, Config: node.Config, Disks: node.Disks,
 		DiskBytes: node.DiskBytes, MTUs: node.MTUs})
 	if err == nil {
@@ -69,6 +70,7 @@ func (c *Cluster) Start(dir string, edit func(*daemon.Options)) (*daemon.Runtime
 	}
 	opt := daemon.Options{Dir: dir, Config: cfg, Log: slog.New(slog.DiscardHandler)}
 	opt.DurableAfter = 10 * time.Millisecond
+	opt.Physical = true // the nodes share a process, so none is paused alone
 	if os.Getenv("CLADE_TEST_LOG") != "" {
 		opt.Log = slog.New(slog.NewTextHandler(os.Stderr, nil)).With("cluster", c.Name)
 	}

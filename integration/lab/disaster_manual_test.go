@@ -94,8 +94,8 @@ func (r *rehearsal) lab(site string) *Lab {
 func TestDisasterRecoveryManual(t *testing.T) {
 	t.Parallel()
 	need.Root(t, "for network namespaces")
-	r := &rehearsal{t: t, binary: need.Clade(t), page: manual.Page(t, "docs/protect/disaster-recovery.md").String(),
-		suffix: fmt.Sprint("-", os.Getpid())}
+	page := manual.Page(t, "docs/protect/disaster-recovery.md").With("e9.20 web1", "e9.20 --everybody")
+	r := &rehearsal{t: t, binary: need.Clade(t), page: page.String(), suffix: fmt.Sprint("-", os.Getpid())}
 	t.Cleanup(func() {
 		for _, site := range []string{"prod", "dr"} {
 			if l, err := Open(site + r.suffix); err == nil { // only after a failure

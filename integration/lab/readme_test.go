@@ -12,7 +12,8 @@ import (
 )
 
 // TestReadmeWithoutTheDriver runs the README's command for the host without the module aoe,
-// until a file system is mounted. integration/debian runs the README's other commands.
+// until a file system is mounted. The host has no admin API, so it needs the command that it prints.
+// integration/debian runs the README's other commands.
 func TestReadmeWithoutTheDriver(t *testing.T) {
 	t.Parallel()
 	need.Program(t, "nbdfuse", "libnbd-bin")
@@ -23,17 +24,21 @@ func TestReadmeWithoutTheDriver(t *testing.T) {
 	}
 	_, after, _ := strings.Cut(manual.Page(t, "README.md").String(), "    host# ")
 	line, _, _ := strings.Cut(after, "\n")
-	if !strings.Contains(line, "host connect e1.1") {
+	if !strings.Contains(line, "host connect e7.1") {
 		t.Fatalf("README.md has another command for the host now: %q", line)
 	}
 	l := newLab(t, Spec{Nodes: 3})
+	_, err := l.Run(t.Context(), 0, append([]string{"volume", "detach", "e7.1", "--everybody"}, l.via("n1")...))
+	must(t, err)
 	dir := t.TempDir()
 	// The transport is chosen, so that this machine's kernel loads no module.
-	typed := strings.NewReplacer("/mnt", dir, "e1.1", "e7.1 --transport nbdfuse").Replace(line)
+	typed := strings.NewReplacer("/mnt", dir, "e7.1", "e7.1 --transport nbdfuse --timeout 3s").Replace(line)
 	// The command has its own mount namespace. An empty /run hides systemd and other devices.
 	script := `set -e
 mount -t tmpfs tmpfs /run
 trap 'umount ` + dir + ` || true; clade host disconnect e7.1' EXIT
+if refusal=$( (` + typed + `) 2>&1); then exit 1; fi
+CLADE_DIR=` + l.nodeDir("n1") + ` sh -c "$(grep '^ *clade host add' <<< "$refusal")"
 ` + typed + `
 echo kept > ` + dir + `/file
 umount ` + dir + `

@@ -75,7 +75,7 @@ func TestTheManualCopiesAStoppedVolume(t *testing.T) {
 	awaitReadOnly(first.Epoch)
 
 	page := manual.Page(t, "docs/operate/troubleshooting.md").Section("`invariant violated`")
-	for _, step := range page.With("100GiB", "4MiB").Steps() {
+	for _, step := range page.With("100GiB --attach web1", "4MiB").Steps() {
 		run(step.Script())
 	}
 	run(`clade status || true

@@ -13,6 +13,7 @@ import (
 
 	"golang.org/x/sys/unix"
 
+	"clade/cluster/api"
 	"clade/cluster/local/config"
 	"clade/cluster/poll"
 	"clade/integration/lab/outside"
@@ -121,6 +122,9 @@ func (l *Lab) make(ctx context.Context, tell func(string)) error {
 			return err
 		}
 	}
+	if err := l.openVolumes(ctx); err != nil {
+		return err
+	}
 	for _, args := range l.classArgs(l.Nodes[0].Name) {
 		if _, err := l.Run(ctx, 0, args); err != nil {
 			return err
@@ -145,6 +149,16 @@ func (l *Lab) make(ctx context.Context, tell func(string)) error {
 		l.release()
 	}
 	return nil
+}
+
+// openVolumes lets every host use new volumes: a lab's SAN is private, and its data is disposable.
+func (l *Lab) openVolumes(ctx context.Context) error {
+	first := l.Nodes[0].Name
+	s, err := l.AskNode(ctx, first)
+	if err == nil && s.DefaultAccess == api.AccessNobody {
+		_, err = l.Run(ctx, 0, append([]string{"volume", "default-access", api.AccessOpen}, l.via(first)...))
+	}
+	return err
 }
 
 // limitCache writes Spec.CacheBytes to a node's configuration.

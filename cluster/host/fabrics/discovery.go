@@ -3,6 +3,7 @@ package fabrics
 import (
 	"context"
 	"encoding/hex"
+	"errors"
 	"net"
 	"net/netip"
 	"slices"
@@ -45,6 +46,9 @@ func (v *Volume) is(which string) bool {
 	return which != "" && slices.Contains(names, which)
 }
 
+// ErrNotAttached is wrapped by the error for a volume that the cluster does not offer to this host.
+var ErrNotAttached = errors.New("attached to this host over NVMe")
+
 // Locate is Cluster.Locate for a cluster of which only some addresses are known.
 func Locate(ctx context.Context, h Host, nodes []netip.AddrPort, which string) (*Volume, error) {
 	return Cluster{Nodes: nodes, Volumes: []string{which}}.Locate(ctx, h, which)
@@ -60,10 +64,10 @@ func (c Cluster) Locate(ctx context.Context, h Host, which string) (*Volume, err
 	volumes = slices.DeleteFunc(volumes, func(v *Volume) bool { return !v.is(which) })
 	switch len(volumes) {
 	case 0:
-		return nil, refusal.Refuse(refusal.NotFound, "On a node, register this host, and attach the volume:\n  "+
-			refusal.Command("host", "add", "HOST", "--nqn", h.NQN)+"\n  clade volume attach VOLUME HOST --nvme\n"+
+		return nil, refusal.Refuse(refusal.NotFound, "On a node, register and attach this host:\n  "+
+			refusal.Command("host", "add", "HOST", "--nqn", h.NQN, "--attach", which)+"\n"+
 			"A host that was registered with --from must connect from those addresses.",
-			"no volume %q is attached to this host over NVMe", which)
+			"no volume %q is %w", which, ErrNotAttached)
 	case 1:
 		return volumes[0], nil
 	}

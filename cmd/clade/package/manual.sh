@@ -19,6 +19,6 @@ install_page() {
 cp -r images "$out/"
 install_page ../README.md README.md
 install_page README.md index.md
-for page in */*.md; do
-	[[ $page =~ ^(dev|model)/ ]] || install_page "$page" "$page"
+for page in *.md */*.md; do
+	[[ $page =~ ^(dev/|model/|README) ]] || install_page "$page" "$page"
 done

@@ -58,7 +58,7 @@ func TestEachMachineGetsItsOwnFlags(t *testing.T) {
 		t.Fatal(err)
 	}
 	for name, flags := range map[string]map[string]string{
-		"h1": {"disk": "[/srv/my disk]", "disk-size": "1Gi", "rack": "a", "strict": "true"},
+		"h1": {"disk": "[/srv/my disk]", "disk-size": "1Gi", "rack": "a"},
 		"h2": {"disk": "[/dev/a,/dev/b]", "advertise": "[fd00::2]:7770", "replace-id": "2", "node": "h2"},
 		"h3": {"witness": "true", "nvme": "[]", "peers": "[10.0.0.1:7770,[fd00::2]:7770,10.0.0.3:7770]"},
 	} {

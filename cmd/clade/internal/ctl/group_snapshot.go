@@ -247,7 +247,7 @@ They depend on the group snapshot until they are flattened: see clade volume fla
 			return changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
 				g, err := c.Clone(cmd.Context(), x.ID, spec)
 				if err == nil {
-					warnAboutClones(cmd, env.node, g, &access)
+					warnAboutClones(cmd, env.node, g)
 				}
 				return g, err
 			})
@@ -260,7 +260,7 @@ They depend on the group snapshot until they are flattened: see clade volume fla
 }
 
 // warnAboutClones gives the warnings of volume clone for each member of a new group.
-func warnAboutClones(cmd *cobra.Command, t *Target, g *api.Group, access *accessFlags) {
+func warnAboutClones(cmd *cobra.Command, t *Target, g *api.Group) {
 	s, err := t.Status(cmd.Context())
 	if err != nil {
 		return // the clones exist, which is what the command reports
@@ -271,9 +271,6 @@ func warnAboutClones(cmd *cobra.Command, t *Target, g *api.Group, access *access
 		if err != nil || v.Origin == nil {
 			continue
 		}
-		if parent, err := findVolume(forDisplay(s), v.Origin.Address); err == nil {
-			access.warnIfExposed(cmd, s, parent, v)
-			warnAboutParent(cmd, v)
-		}
+		warnAboutParent(cmd, v)
 	}
 }

@@ -36,7 +36,9 @@ a minute once the host has used the new key, and no connection uses the old one.
 key was exposed, add --revoke: connections that use it end immediately, and the host
 loses those devices.
 
-No volume is affected until you attach it: see 'clade volume attach --help'.`
+--attach also attaches the host to a volume, unless that has another host and is not
+shared. With --attach, a machine that is already registered keeps its name, and a name
+that belongs to another machine gets a suffix. 'clade host connect' prints this command.`
 
 const newKeyAdvice = `its key is new, and paths with the old key cannot reconnect. On the host, install the key
 as /etc/nvme/hostkey now, repeat 'clade host connect' for each volume, and verify with
@@ -57,6 +59,8 @@ type hostFlags struct {
 	macs    []string
 	login   api.HostLogin
 	keyFile string
+	volume  string
+	shared  bool
 	replace bool
 	dryRun  bool
 }
@@ -79,6 +83,9 @@ func hostAddCommand(env *commandEnv) *cobra.Command {
 			spec, err := f.spec(cmd, args[0])
 			if err != nil {
 				return err
+			}
+			if cmd.Flags().Changed("attach") {
+				return f.admit(cmd, env, spec)
 			}
 			if err := f.keepSource(cmd, env.node, spec); err != nil {
 				return err
@@ -123,8 +130,52 @@ func hostAddCommand(env *commandEnv) *cobra.Command {
 	fl.StringVar(&f.login.From, "from", "", "admit the host's NQN only from this IP address or prefix")
 	fl.BoolVar(&f.replace, "replace", false, "if the host is already registered, replace its addresses or its key")
 	fl.BoolVar(&f.login.Revoke, "revoke", false, "with --replace: revoke the old key now, and end its connections")
+	fl.StringVar(&f.volume, "attach", "", "also attach the host to this volume")
+	fl.BoolVar(&f.shared, "shared", false, "with --attach: allow several hosts to use the volume at the same time")
+	cmd.MarkFlagsMutuallyExclusive("replace", "attach")
 	env.repeat.addFlag(cmd).MarkFlagsMutuallyExclusive("replace", "if-not-exists")
 	return cli.WithDryRun(&f.dryRun, cmd)
+}
+
+// admit is host add with --attach.
+func (f *hostFlags) admit(cmd *cobra.Command, env *commandEnv, spec api.HostSpec) error {
+	ctx := cmd.Context()
+	s, v, err := lookUp(ctx, env.node, f.volume, findVolumeOrSerial)
+	if err != nil {
+		return err
+	}
+	a := newAdmission(s, v, spec)
+	if _, err := service.HostCommand(a.spec, false); err != nil {
+		return cli.WrongUsage(cmd, "%s", err.Error())
+	}
+	if f.dryRun {
+		return cli.WrongUsage(cmd, "--attach has no dry run; use those of host add and volume attach")
+	}
+	out := &addedHost{}
+	if out.Key, err = a.register(ctx, env.node); err != nil {
+		return err
+	}
+	if out.Key != "" && !env.out.json { // first, because the key is valid even if the attach fails
+		fmt.Fprintln(cmd.OutOrStdout(), out.Key)
+	}
+	if err := a.attach(ctx, env.node, f.shared); err != nil {
+		return err
+	}
+	if s, v, err = lookUp(ctx, env.node, v.Address, findVolume); err != nil {
+		return err
+	}
+	h, err := findHost(s, a.spec.Name)
+	if err != nil {
+		return err
+	}
+	out.HostStatus = *h
+	return env.out.print(cmd, out, func(w io.Writer) {
+		if spec.NVMe != nil { // standard output may be a key file
+			w = cmd.ErrOrStderr()
+		}
+		fmt.Fprintf(w, "host %s is registered, with %s\n", h.Name, hostText(h))
+		fmt.Fprintf(w, "volume %s is %s\n", named(v), accessText(v))
+	})
 }
 
 // printLoginAdvice says what follows from replacing a host's NVMe login.
@@ -148,6 +199,8 @@ func (f *hostFlags) spec(cmd *cobra.Command, name string) (spec api.HostSpec, er
 	switch {
 	case !given("mac") && !given("nqn"):
 		return spec, cli.WrongUsage(cmd, "missing: --mac for AoE, --nqn for NVMe/TCP, or both")
+	case f.shared && !given("attach"):
+		return spec, cli.WrongUsage(cmd, "--shared requires --attach")
 	case !given("nqn") && (given("key-file") || given("from") || f.login.NoAuth):
 		return spec, cli.WrongUsage(cmd, "--key-file, --no-auth and --from require --nqn")
 	case f.login.Revoke && (!f.replace || !given("nqn") || f.login.NoAuth):

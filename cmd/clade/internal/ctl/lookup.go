@@ -48,7 +48,9 @@ func (f *VolumeFinder) find(ctx context.Context, arg string) (currentStatus, *re
 	if t.addr == "" && t.Dir == machine.DefaultDir && !machine.Exists(filepath.Join(t.Dir, "config.toml")) {
 		return currentStatus{}, nil, ErrNoAPI
 	}
-	return lookUp(ctx, t, arg, func(s currentStatus, arg string) (*report.VolumeStatus, error) {
-		return FindVolume(s.LocalStatus, arg, volref.Commands|volref.BySerial)
-	})
+	return lookUp(ctx, t, arg, findVolumeOrSerial)
+}
+
+func findVolumeOrSerial(s currentStatus, arg string) (*report.VolumeStatus, error) {
+	return FindVolume(s.LocalStatus, arg, volref.Commands|volref.BySerial)
 }

@@ -100,6 +100,9 @@ var finishBrings = map[int][]string{
 		"disks that were swapped between two machines can stay there: clade disk attach",
 		"volumes can be salvaged if too many disks lose their caches in a power cut",
 	},
+	17: {
+		"new volumes admit no host, and volumes are strict unless all nodes are physical machines",
+	},
 }
 
 // upgradeStatus is what 'clade upgrade status' prints as JSON.
@@ -108,6 +111,7 @@ type upgradeStatus struct {
 	Highest      int           `json:"highest"` // that this release knows
 	Finished     bool          `json:"finished"`
 	Missing      []string      `json:"missing"` // what must be done before finish may be said
+	Steps        []string      `json:"steps"`   // the changes of finish that concern this cluster
 	Nodes        []upgradeNode `json:"nodes"`
 }
 
@@ -153,6 +157,9 @@ func upgradeFinishCommand(env *commandEnv) *cobra.Command {
 		Short: "Enable the features of the new release; this ends the option to downgrade",
 		Long: `Enable the new release's features.
 
+The command first shows the changes of behaviour that concern this cluster, as does
+--dry-run. For all changes, see changelog.md in the manual.
+
 All nodes must run the new release. After this no node can be downgraded,
 and no machine that runs the previous release can join.`,
 		Args: cli.Args(cobra.NoArgs),
@@ -168,12 +175,14 @@ and no machine that runs the previous release can join.`,
 					"%sNo node of cluster %s can run the previous release after this, and none can join with it.",
 					u.brings(), s.Name)
 				if f.dryRun {
-					return env.out.effects(cmd, effect)
+					return env.out.effects(cmd, append(u.Steps, effect)...)
 				}
+				u.printSteps(cmd.ErrOrStderr()) // also with --yes
 				if err := cli.Confirm(cmd, f.yes, "%s", effect); err != nil {
 					return err
 				}
-				if err := env.node.propose(cmd.Context(), &membership.SetFeatureLevel{Level: u.Highest}); err != nil {
+				finish := &membership.SetFeatureLevel{Level: u.Highest, Physical: physicalNodes(s.Status)}
+				if err := env.node.propose(cmd.Context(), finish); err != nil {
 					return err
 				}
 				u.FeatureLevel, u.Finished = u.Highest, true
@@ -201,6 +210,7 @@ func upgradeOf(s *report.LocalStatus) (*upgradeStatus, error) {
 	if s.FeatureLevel == 0 {
 		return nil, refusal.Fail(refusal.Unreachable, "See: clade status", "node %d does not know its cluster yet", s.Self)
 	}
+	u.Steps = stepsFor(s.Status)
 	if !u.Finished {
 		u.Missing = append(u.Missing, missingFor(s.Status)...)
 	}
@@ -242,6 +252,15 @@ func (u *upgradeStatus) brings() string {
 	return "This enables:\n" + out
 }
 
+func (u *upgradeStatus) printSteps(w io.Writer) {
+	if len(u.Steps) > 0 {
+		fmt.Fprintln(w, "These changes concern this cluster:")
+	}
+	for _, step := range u.Steps {
+		fmt.Fprintln(w, cli.Wrap("  - "+step, "    ", cli.Columns))
+	}
+}
+
 func (u *upgradeStatus) print(w io.Writer, s *report.LocalStatus) {
 	tw := cli.PlainTable(w, "NODE", "STATE", "RELEASE", "MAX LEVEL")
 	for _, n := range u.Nodes {
@@ -264,6 +283,7 @@ func (u *upgradeStatus) print(w io.Writer, s *report.LocalStatus) {
 	}
 	fmt.Fprintf(w, "cluster %s runs at feature level %d; 'clade upgrade finish' raises it to %d\n", s.Name, u.FeatureLevel, u.Highest)
 	fmt.Fprint(w, u.brings())
+	u.printSteps(w)
 	fmt.Fprintln(w, "After that no node can run the previous release, and none can join with it.")
 	if len(u.Missing) == 0 {
 		fmt.Fprintln(w, "\nAll nodes run the new release. When you are sure of it: clade upgrade finish")

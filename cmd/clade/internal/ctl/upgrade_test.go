@@ -46,3 +46,26 @@ func TestUpgradeStatusOfABootingNode(t *testing.T) {
 		t.Errorf("the output lists the features of the wrong level:\n%s", out.String())
 	}
 }
+
+func TestUpgradeShowsOnlyTheStepsThatConcernTheCluster(t *testing.T) {
+	for want, edit := range map[string]func(*report.Status){
+		"":                    func(*report.Status) {},
+		"default-access open": func(s *report.Status) { s.DefaultAccess = report.AccessOpen },
+		"--shared":            func(s *report.Status) { s.Volumes[0].Attached = []string{"web"} },
+		"delete_snapshots":    func(s *report.Status) { s.Volumes[0].Space.Snapshots = 1 },
+		"--when-full":         func(s *report.Status) { s.Volumes[0].Space.Schedule.Daily = 1 },
+		"strict VOLUME off":   func(s *report.Status) { s.Nodes[0].Physical = false },
+	} {
+		s := &report.Status{FeatureLevel: int(membership.CapShared) - 1, DefaultAccess: report.AccessNobody,
+			Nodes: []report.NodeStatus{{ID: 1, State: "up", MaxFeature: membership.MaxFeatureLevel, Physical: true}},
+			Volumes: []report.VolumeStatus{{Name: "db", Attached: []string{"db1", "db2"},
+				Space: &report.VolumeSpace{}}}}
+		edit(s)
+		if steps := stepsFor(s); len(steps) != min(1, len(want)) || !strings.Contains(strings.Join(steps, ""), want) {
+			t.Errorf("the steps are %q, want one about %q", steps, want)
+		}
+		if s.FeatureLevel++; len(stepsFor(s)) > 0 {
+			t.Errorf("a finished upgrade has the steps %q", stepsFor(s))
+		}
+	}
+}

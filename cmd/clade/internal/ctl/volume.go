@@ -50,7 +50,6 @@ type createFlags struct {
 
 	labels []string
 	access accessFlags
-	source *report.VolumeStatus // the volume that from names
 }
 
 func volumeCreateCommand(env *commandEnv) *cobra.Command {
@@ -247,7 +246,6 @@ func (f *createFlags) await(cmd *cobra.Command, env *commandEnv, name string, id
 	warnInOneRack(cmd, s, v)
 	warnIfOutside(cmd, v)
 	warnIfFull(cmd, env.node)
-	f.access.warnIfExposed(cmd, s, f.source, v)
 	warnAboutParent(cmd, v)
 	protection := checkProtection(cmd, env.node, id, v.Served())
 	return env.out.print(cmd, v, func(w io.Writer) {

@@ -51,17 +51,6 @@ func (f *accessFlags) restricts() bool {
 	return strings.EqualFold(f.access, api.AccessNobody) || len(f.hosts) > 0
 }
 
-// warnIfExposed warns if a new volume gives every host the data of a restricted source, which may
-// be nil, and the operator has not asked for that.
-func (f *accessFlags) warnIfExposed(cmd *cobra.Command, s *report.LocalStatus, source, v *report.VolumeStatus) {
-	exposed := !restricted(v) && s.HasSAN()
-	if source != nil && restricted(source) && exposed && f.access == "" {
-		warn(cmd, fmt.Sprintf("volume %s is open to all hosts, although its source %s is %s. To restrict it: %s. "+
-			"To create a volume restricted, use --attach or --access nobody", named(v), named(source),
-			accessText(source), refusal.Command("volume", "attach", v.Address, "HOST")))
-	}
-}
-
 func restricted(v *report.VolumeStatus) bool {
 	return v.Access == report.AccessHosts || v.Access == report.AccessNobody
 }
@@ -82,11 +71,11 @@ func volumeDefaultAccessCommand(env *commandEnv) *cobra.Command {
 		Use: "default-access [open|nobody]", Short: "Show or set who may use new volumes",
 		Long: `Show or set who may use new volumes, including clones, copies, received volumes and replicas.
 
-  open     every host on the SAN, until a host is attached (the default)
-  nobody   no host, until a host is attached
+  nobody   no host, until a host is attached (the default)
+  open     every host on the SAN, until a host is attached, as in a lab
 
 Existing volumes do not change. --access and --attach override the setting for one volume.`,
-		Example:   "  clade volume default-access\n  clade volume default-access nobody",
+		Example:   "  clade volume default-access\n  clade volume default-access open",
 		Args:      cli.Args(cobra.MaximumNArgs(1)),
 		ValidArgs: []string{api.AccessOpen, api.AccessNobody},
 		RunE: func(cmd *cobra.Command, args []string) error {

@@ -93,7 +93,6 @@ func (f *createFlags) clone(cmd *cobra.Command, env *commandEnv, flatten bool) e
 			"overwritten, and is kept even if the disks fill. To release it: %s",
 			parent.Name, refusal.Command("volume", "flatten", v.Name)))
 	}
-	f.source = parent
 	return f.await(cmd, env, v.Name, raid.VolumeID(v.ID))
 }
 

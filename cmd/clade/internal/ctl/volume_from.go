@@ -37,7 +37,6 @@ func (f *createFlags) createFrom(cmd *cobra.Command, env *commandEnv) error {
 	if err != nil {
 		return err
 	}
-	f.source = source
 	spec.Thin, spec.SizeBytes = true, cmp.Or(spec.SizeBytes, x.SizeBytes)
 	spec.FromSnapshot = &api.SnapshotRef{Volume: byID(source), Snapshot: x.ID}
 	if spec.SizeBytes < x.SizeBytes {

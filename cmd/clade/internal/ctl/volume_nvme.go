@@ -58,10 +58,7 @@ func printFirstUse(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	case len(v.NVMe) > 0:
 		where, connect = v.NVMe[0].Host, connectOverNVMe(s, v)
 	case !s.HasSAN():
-		fmt.Fprintf(w, "\nTo use it, register a host and attach it:\n\n  %s > HOST.key\n  %s\n",
-			refusal.Command("host", "add", "HOST", "--nqn", "NQN"),
-			refusal.Command("volume", "attach", v.Name, "HOST", "--nvme"))
-		return
+		where, connect = "a Linux host", connectOverNVMe(s, v)
 	}
 	fmt.Fprintf(w, "\nTo use it, on %s:\n\n  dev=$(%s) && mkfs.ext4 $dev && mount $dev /mnt\n", where, connect)
 }

@@ -13,8 +13,8 @@ import (
 )
 
 const strictHelp = `The owner of a strict volume confirms its lease with the disks before it answers a read.
-This slows reads, but prevents stale data after a hypervisor has paused a node and its
-clock. Use it if the nodes are virtual machines, as in a cloud.`
+This prevents stale data after a hypervisor has paused a node and its clock. Unless you
+choose, volumes are strict while any node is not known to be a physical machine.`
 
 // strictSwitch returns "on" or "off" for an optional argument, or "" if it was omitted.
 func strictSwitch(cmd *cobra.Command, args []string) (string, error) {
@@ -73,7 +73,7 @@ func volumeDefaultStrictCommand(env *commandEnv) *cobra.Command {
 		Use: "default-strict [on|off]", Short: "Show or set whether new volumes are strict",
 		Long: strictHelp + `
 
-The default applies to all new volumes, including those of the CSI driver and the web UI.
+Your choice applies to all new volumes, including those of the CSI driver and the web UI.
 --strict and --strict=false override it. For existing volumes, see clade volume strict.`,
 		Example:   "  clade volume default-strict\n  clade volume default-strict on",
 		Args:      cli.Args(cobra.MaximumNArgs(1)),

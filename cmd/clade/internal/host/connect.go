@@ -15,7 +15,6 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/sys/unix"
 
-	"clade/aoe/initiator"
 	"clade/cluster/host/blockdev"
 	"clade/cluster/host/fabrics"
 	"clade/cluster/host/machine"
@@ -73,6 +72,7 @@ type connectOptions struct {
 	keyFile    string
 	digests    fabrics.Digests
 	persistent bool
+	shared     bool
 	timeout    time.Duration
 }
 
@@ -85,6 +85,11 @@ func (h *hostOptions) connectCommand() *cobra.Command {
 address such as e7.1, a slot, a serial number or a name. A slot or a name needs the admin
 API: run the command on a node, or add --api. Connecting a volume again prints the same
 device.
+
+The host must be attached to the volume. On a node, or with --api and an admin token, the
+command registers and attaches it, unless it has been fenced. Otherwise it prints the
+command to run on a node. If the volume has another host, detach that one first, or add
+--shared if the hosts coordinate their writes.
 
 The first transport that the host supports is used: the kernel's AoE driver (aoe), its
 NBD driver (nbd), or FUSE with a loop device (nbdfuse). The device grows with the
@@ -126,6 +131,7 @@ yet. In /etc/fstab, write:
 	f.BoolVar(&o.digests.Header, "hdr-digest", false, "protect NVMe/TCP headers with a checksum")
 	f.BoolVar(&o.digests.Data, "data-digest", false, "protect NVMe/TCP data with a checksum")
 	f.BoolVar(&o.persistent, "persistent", false, "connect the volume at every boot, too (needs systemd)")
+	f.BoolVar(&o.shared, "shared", false, "attach this host even if the volume has another one")
 	f.DurationVar(&o.timeout, "timeout", 10*time.Second, "fail if the volume does not answer for this long")
 	o.finder = ctl.NewVolumeFinder(cmd)
 	return cli.ExitByCode(cmd)
@@ -191,7 +197,9 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 		return refusal.Refuse(refusal.Exists, disconnect,
 			"%s is connected as the volume with the serial number %q, which it no longer is", old.Address, old.Volume)
 	case old.Volume != d.Volume || (!old.Works() && !old.Resumable()):
-		if err := o.open(ctx, d); err != nil { // first, or a refusal would cost the service
+		// This comes first, or a refusal would cost the service. A host that has lost the same volume
+		// was fenced, and must not undo that.
+		if err := o.open(ctx, d, old.Volume != d.Volume); err != nil {
 			return err
 		}
 		o.persistent = o.persistent || isPersistent(old.Address)
@@ -204,16 +212,6 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 	return nil
 }
 
-// open checks that the volume admits this host.
-func (o *connectOptions) open(ctx context.Context, d *blockdev.Device) error {
-	_, err := d.Ask(ctx, o.timeout, blockdev.Open)
-	if errors.Is(err, initiator.ErrReserved) {
-		return refusal.Fail(refusal.Refused, "On a node, see: clade volume attach --help",
-			"%s refuses this host: it is not attached, or another host has reserved the volume", d.Address)
-	}
-	return err
-}
-
 // start starts the server, and waits for the device.
 func (o *connectOptions) start(ctx context.Context, d *blockdev.Device) (err error) {
 	resumes := d.Transport != ""
@@ -221,7 +219,7 @@ func (o *connectOptions) start(ctx context.Context, d *blockdev.Device) (err err
 		if d.Transport, err = blockdev.ChooseTransport(o.transport, d.Interfaces); err != nil {
 			return err
 		}
-		if err := o.open(ctx, d); err != nil {
+		if err := o.open(ctx, d, true); err != nil {
 			return err
 		}
 		if err := save(d); err != nil {

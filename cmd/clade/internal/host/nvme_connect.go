@@ -46,7 +46,7 @@ func (o *connectOptions) connectNVMe(ctx context.Context, arg string) (row devic
 	if err := fabrics.Load(); err != nil {
 		return row, err
 	}
-	found, err := o.locate(ctx, nodes, arg)
+	found, err := o.locateAdmitted(ctx, func() (*fabrics.Volume, error) { return o.locate(ctx, nodes, arg) }, arg)
 	if err != nil {
 		return row, err
 	}

@@ -25,7 +25,7 @@ func (c *clusterFlags) add(cmd *cobra.Command, strict *bool) {
 	fl := cmd.Flags()
 	fl.StringVar(&c.name, "cluster", "clade", "name of the cluster")
 	fl.UintVar(&c.shelf, "shelf", 0, "shelf (AoE major) of the cluster, unique on the SAN (default: random)")
-	fl.BoolVar(strict, "strict", false, "make new volumes strict by default, for nodes in virtual machines")
+	fl.BoolVar(strict, "strict", false, "make new volumes strict (default: unless all nodes are physical machines)")
 	fl.UintVar(&c.sectors, "sectors", 0,
 		"largest request in sectors (default: what the SAN interfaces' MTU carries, at most 16)")
 }
@@ -65,8 +65,9 @@ func (f *nodeFlags) initialize(cmd *cobra.Command, cluster *clusterFlags, cfg *c
 	out, err := setup.Init(setup.InitOptions{Dir: f.dir, Cluster: cluster.name, Shelf: uint16(cluster.shelf),
 		SectorCount: uint8(cluster.sectors), Nodes: len(f.joins.peers),
 		Witness: f.witness, Config: *cfg, Disks: f.disks, DiskBytes: f.diskBytes, Force: f.force,
-		Secret: f.script.secret, Strict: f.strict, WitnessDoor: f.mayListenAnywhere(),
-		Destroy: f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
+		Secret: f.script.secret, Strict: f.strict, NotStrict: cmd.Flags().Changed("strict") && !f.strict,
+		WitnessDoor: f.mayListenAnywhere(),
+		Destroy:     f.destroy, Rack: f.rack, Class: membership.DiskClass(f.class), DryRun: f.dryRun})
 	if err != nil {
 		return nil, ctl.SayDestroy(cmd, nil, err)
 	}
@@ -83,11 +84,7 @@ func (f *nodeFlags) create(cmd *cobra.Command, cluster *clusterFlags, cfg config
 		return f.printDryRun(cmd, out, "Cluster "+cluster.name+" is created, with node "+cfg.Node+".")
 	}
 	if len(cfg.SAN) == 0 && len(cfg.NVMe.Listen) > 0 {
-		note := strictAdvice
-		if f.strict {
-			note = "new volumes are strict"
-		}
-		return f.print(cmd, out, "cluster "+cluster.name+" is created, for NVMe/TCP hosts only\n"+note)
+		return f.print(cmd, out, "cluster "+cluster.name+" is created, for NVMe/TCP hosts only")
 	}
 	return f.print(cmd, out, fmt.Sprintf("cluster %s is created: shelf %d, requests of up to %d sectors",
 		cluster.name, cluster.shelf, out.Identity.SectorCount))

@@ -164,8 +164,6 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 	}
 	if f.strict {
 		line("volumes", "--strict", "strict by default")
-	} else if member == "" && f.transports.withoutSAN() {
-		line("volumes", "--strict", "not strict. In a cloud, say no and add --strict")
 	}
 	f.chooseDisks(cmd, have.disks, line)
 	if member == "" && slices.ContainsFunc(have.nics, func(n machine.NIC) bool { return len(n.Paths) > 0 }) {

@@ -34,10 +34,6 @@ import (
 // joinAgain is the pause between the attempts of a join that waits.
 const joinAgain = time.Second
 
-// strictAdvice is for clusters without a SAN, most of which run in clouds.
-const strictAdvice = "if its machines can be paused, as in a cloud, make --strict the default once\n" +
-	"  the node runs: clade volume default-strict on"
-
 // nodeFlags are what init and join ask of a new node.
 type nodeFlags struct {
 	dir, node, listen, advertise string
@@ -173,8 +169,7 @@ init prepares the data directory, from which 'clade serve --dir DIR' runs the no
 --sectors 16 (8 KiB) needs an MTU of at least 8228 on the SAN interfaces of all nodes;
 --sectors 2 works with an MTU of 1500. To change that later, see 'clade jumbo-frames'.
 
-With --san none, hosts use only NVMe/TCP, and the node needs no privileges. If the
-machines can be paused, as in a cloud, add --strict: see clade volume default-strict.
+With --san none, hosts use only NVMe/TCP, and the node needs no privileges.
 
 With --serve, init also runs the node; if the directory is prepared, it only does that.
 In containers and boot scripts, use 'clade join --peers' instead: on a replaced machine,
@@ -182,7 +177,7 @@ init would create a second cluster.`,
 		Example: `  clade init
   clade init --dir /var/lib/clade --cluster lab --shelf 7 --node n1 \
         --advertise 10.0.0.1:7770 --san eth1 --disk /dev/sdb
-  clade init --san none --nvme 10.0.1.11:4420 --strict`,
+  clade init --san none --nvme 10.0.1.11:4420`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if err := cluster.check(cmd); err != nil {

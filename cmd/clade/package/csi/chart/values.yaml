@@ -14,8 +14,7 @@ machines: {}
 # These values apply only with machines. The chart then generates the Secrets clade, clade-join and clade-nvme,
 # unless they exist. To use other Secrets, set tokenSecret, storage.joinSecret and nvme.secret.
 storage:
-  clusterName: clade # this and physical apply when the cluster is created
-  physical: false # true: the machines are never paused, so volumes need not be strict, and reads are faster
+  clusterName: clade # applies when the cluster is created
   noCreate: false # true: never create a cluster. Set it once yours exists; 'helm upgrade' implies it if a node is ready
   dataDir: /var/lib/clade
   backupDir: "" # a NAS for backup repositories, mounted at this path on every machine

@@ -44,7 +44,7 @@ clade join --no-create --help 2>&1 | grep -q 'unknown flag' || set -- --no-creat
 exec clade join --serve --peers '{{ include "clade.addresses" (list .Values.machines "%s:7770") }}' \
   --node "$NODE_NAME" --machine "$NODE_NAME" --cluster '{{ .Values.storage.clusterName }}' \
   --secret-file /etc/clade-join/secret --admin-token-file /etc/clade/token \
-  --san none --admin-metrics :7773 --stop-wait 1h{{ if not .Values.storage.physical }} --strict{{ end }} "$@"
+  --san none --admin-metrics :7773 --stop-wait 1h "$@"
 {{- end }}
 {{- end }}
 
