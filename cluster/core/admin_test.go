@@ -269,9 +269,6 @@ func TestOnlyTheLeadersNewsOfReplicationCounts(t *testing.T) {
 	r.elect()
 	r.expectReply(r.ask(news("own")), succeeds)
 	r.expect("messages of the leader", r.receivers(isRequest), nodes{2, 3})
-	r.n.State().FeatureLevel = int(membership.CapReplication) - 1
-	r.ask(news("unknown to older nodes"))
-	r.expect("messages before the upgrade", r.receivers(isRequest), nodes{2, 3})
 }
 
 // Disk 2 has an old format, in which each shard needs a contiguous run.

@@ -123,45 +123,6 @@ func (l *lab) again(at raid.NodeID, slot membership.Slot) raid.VolumeID {
 	return l.createAt(at, slot, 2, 1)
 }
 
-// An owner on the earlier release saw the host close the deleted volume, but told no other node.
-// All nodes must serve the host, and ignore records from before the upgrade was finished.
-func TestAHostThatRemountedUnderAnEarlierReleaseIsAnswered(t *testing.T) {
-	l := newLab(t, 3)
-	l.level, l.box(3).former = formerLevel, true
-	l.found()
-	vol := l.create(1, 2, 1)
-	host := l.station(1)
-	l.moveTo(vol, 1, 1)
-	host.put(1, 0, 5)
-	l.moveTo(vol, 1, 3)
-	host.ask(host.identify(1))
-	l.pass(200 * ms)
-	if got := l.box(1).clientsOf(1); len(got) != 0 {
-		t.Errorf("a node claims to know who uses a volume of an older release: %+v", got)
-	}
-	vol = l.again(3, 1)
-	l.moveTo(vol, 1, 3)
-	host.ask(host.identify(1))
-	host.put(1, 0, 6)
-	l.moveTo(vol, 1, 1)
-	host.put(1, 0, 7)
-	for _, b := range l.boxes {
-		b.former = false
-	}
-	l.box(3).kill()
-	l.box(3).start(true)
-	l.until("it has told its release", func() bool { return l.box(1).node.State().Node(3).MaxFeature == membership.MaxFeatureLevel })
-	keys := []membership.KeyOf{}
-	for _, b := range l.boxes {
-		keys = append(keys, membership.KeyOf{Node: b.id, Public: membership.PublicKey{byte(b.id)}})
-	}
-	l.must(1, &membership.SetFeatureLevel{Level: membership.MaxFeatureLevel, Keys: keys})
-	for id := range raid.NodeID(3) {
-		l.moveTo(vol, 1, id+1)
-		host.put(1, 0, byte(id)+8)
-	}
-}
-
 // A restarted node must learn of stale mounts before it can own a volume.
 func TestAStartedNodeKnowsOldMounts(t *testing.T) {
 	l := runningLab(t, 3)

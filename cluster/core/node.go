@@ -394,12 +394,5 @@ func (n *Node) followSettings() {
 	}
 	k.Addresses, k.Applied = s.Addresses(), n.group.Applied()
 	n.front.SetSectorCount(s.SectorCount)
-	k.PassesFrames, k.NextVolume, k.State = s.Has(membership.CapPassFrames), s.NextVolume, s
-	var reticent []raid.NodeID
-	for i := range s.Nodes {
-		if !membership.CapKeys.At(s.Nodes[i].MaxFeature) {
-			reticent = append(reticent, s.Nodes[i].ID)
-		}
-	}
-	n.front.Clients.Follow(s.Has(membership.CapKeys), reticent)
+	k.NextVolume, k.State = s.NextVolume, s
 }

@@ -171,9 +171,6 @@ func TestOnlyACurrentOfferCounts(t *testing.T) {
 			r.edit(1,
 				func(v *membership.Volume) { v.Pool.Shrink = &membership.Shrink{Stage: membership.ShrinkLeaving} })
 		}, wire.ReclaimUnused},
-		"a copy before the upgrade": {wire.ReclaimCopy, func(r *rig) { r.n.State().FeatureLevel = 9 }, 0},
-		"a snapshot before the upgrade": {wire.ReclaimSnapshot, func(r *rig) { r.n.State().FeatureLevel = 9 },
-			wire.ReclaimSnapshot},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := following(t)

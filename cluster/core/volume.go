@@ -147,20 +147,12 @@ func (n *Node) checkOwners(vols volumes) {
 			n.takeOver(v)
 		}
 		n.nvme.followVolume(v, n.lease.Term())
-		if v.Owner != nil && s.Has(membership.CapRecovery) {
+		if v.Owner != nil {
 			v.Owner.KeepInSyncLists(n.now)
-			if s.Has(membership.CapDatedLists) {
-				v.Owner.DateInSyncLists()
-			}
-			if s.Has(membership.CapPlacedLists) {
-				v.Owner.PlaceInSyncLists()
-			}
-			if s.Has(membership.CapWatermarks) {
-				v.Owner.RecordWatermarks()
-			}
-			if s.Has(membership.CapLostRows) {
-				v.Owner.RecordLostRows(v.Conf.Pool != nil)
-			}
+			v.Owner.DateInSyncLists()
+			v.Owner.PlaceInSyncLists()
+			v.Owner.RecordWatermarks()
+			v.Owner.RecordLostRows(v.Conf.Pool != nil)
 			if s.Has(membership.CapCommitFloors) {
 				v.Owner.RevealFloors()
 			}

@@ -74,32 +74,16 @@ func TestANewOwnerExecutesNoWriteFromItsPredecessorsTime(t *testing.T) {
 	}
 }
 
-// A downgraded node could not read these lists, and a recovery depends on them.
-func TestInSyncListsHoldWhatTheFeatureLevelAllows(t *testing.T) {
-	type contents struct{ kept, dated, placed, watermarks bool }
-	for level, want := range map[membership.Capability]contents{
-		membership.CapRecovery - 1: {},
-		membership.CapRecovery:     {kept: true},
-		membership.CapDatedLists:   {kept: true, dated: true},
-		membership.CapPlacedLists:  {kept: true, dated: true, placed: true},
-		membership.CapWatermarks:   {true, true, true, true},
-	} {
-		t.Run(fmt.Sprint("level ", int(level)), func(t *testing.T) {
-			r := newRig(t, statetest.New(t, int(level), 3, 1))
-			r.serveAt(r.create(), 1)
-			r.write()
-			r.pass(600 * ms)
-			var got contents
-			fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
-			r.close(1)
-			r.pass(200 * ms)
-			if list := r.serve(fence).Report.InSyncList; list != nil {
-				got = contents{kept: true, dated: list.Steps() > 0, placed: list.Places.Extents > 0}
-			}
-			got.watermarks = r.volume(1).Data.Member(1).Watermark != raid.Watermark{}
-			r.expect("the contents", got, want)
-		})
-	}
+// A recovery depends on these lists.
+func TestDisksStoreDatedInSyncListsWithPlaces(t *testing.T) {
+	r := servedBy(t, 1)
+	r.write()
+	r.pass(600 * ms)
+	r.close(1)
+	r.pass(200 * ms)
+	list := r.serve(&raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}).Report.InSyncList
+	r.expect("it is dated and has places", list != nil && list.Steps() > 0 && list.Places.Extents > 0, true)
+	r.expect("the dropped disk has a watermark", r.volume(1).Data.Member(1).Watermark != raid.Watermark{}, true)
 }
 
 func TestAFloorIsProposedOnlyWhenNoWriteCacheCanLoseIt(t *testing.T) {
@@ -320,18 +304,6 @@ func TestAHandoffLetsAStoppedVolumeStartAgainOnTheSameNode(t *testing.T) {
 	r.write()
 	r.expect("writes", r.n.Stats().Writes, 1)
 	r.expect("it is reported as stopped", r.lastHeartbeat(2).Volume(1).Halted, false)
-}
-
-// A recovery needs the lists, and the volume may never be written to again.
-func TestAnIdleVolumeStoresItsInSyncListAfterTheUpgrade(t *testing.T) {
-	r := newRig(t, statetest.New(t, int(membership.CapRecovery)-1, 3, 1))
-	r.serveAt(r.create(), 1)
-	r.pass(3 * second)
-	r.n.State().FeatureLevel++
-	r.commit(2, &membership.NodeDead{Node: 2})
-	r.pass(50 * ms)
-	fence := &raid.ReqFence{Envelope: raid.Envelope{Vol: 1, Disk: 2, Epoch: 1}}
-	r.expect("the disk has a list", r.serve(fence).Report.InSyncList != nil, true)
 }
 
 // Disk 3 may hold the only copy of a write that the others have lost from their caches.

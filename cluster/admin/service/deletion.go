@@ -40,8 +40,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		}
 	}
 	err = s.cluster.checkClosed(ctx, v, opt.Force || opt.Purge, result, "volume", "delete", v.Address)
-	// A leader of an older release has no dry run, but checks nothing more than the above.
-	if err != nil || (opt.DryRun && !membership.CapDryRun.At(st.Cluster.FeatureLevel)) {
+	if err != nil {
 		return result, err
 	}
 	q := wire.AdminRequest{Kind: "delete", Vol: v.ID, DeleteMode: c.Mode, AfterClones: opt.AfterClones}

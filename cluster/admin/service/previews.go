@@ -77,12 +77,12 @@ func (s Groups) PreviewSchedule(ctx context.Context, name string, x api.Schedule
 	if err != nil {
 		return nil, err
 	}
-	result := DescribeGroupSchedule(g, api.Schedule(c.Schedule), have)
+	result := describeGroupSchedule(g, api.Schedule(c.Schedule), have)
 	return result, s.cluster.apply(ctx, c, result)
 }
 
-// DescribeGroupSchedule returns the effects of a group's new schedule on its snapshots.
-func DescribeGroupSchedule(g *api.Group, want api.Schedule, have []api.GroupSnapshot) *api.Result {
+// describeGroupSchedule returns the effects of a group's new schedule on its snapshots.
+func describeGroupSchedule(g *api.Group, want api.Schedule, have []api.GroupSnapshot) *api.Result {
 	var scheduled []blockmap.Snapshot
 	for _, x := range have {
 		if x.Kind == api.GroupSnapshotScheduled {

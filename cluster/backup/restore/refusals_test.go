@@ -16,11 +16,10 @@ import (
 
 func TestAClusterThatCannotRestoreGetsNoPlan(t *testing.T) {
 	for want, change := range map[string]func(*fake){
-		"finished upgrade": func(f *fake) { f.FeatureLevel-- },
-		"no quorum":        func(f *fake) { f.fault = failAt("status", errNoAnswer) },
-		"no repositories":  func(f *fake) { f.fault = failAt("repositories", errors.New("no repositories")) },
-		"no schedules":     func(f *fake) { f.fault = failAt("schedules", errors.New("no schedules")) },
-		"switched off":     func(f *fake) { f.Problems = []report.Problem{{Key: report.SiteOffKey}} },
+		"no quorum":       func(f *fake) { f.fault = failAt("status", errNoAnswer) },
+		"no repositories": func(f *fake) { f.fault = failAt("repositories", errors.New("no repositories")) },
+		"no schedules":    func(f *fake) { f.fault = failAt("schedules", errors.New("no schedules")) },
+		"switched off":    func(f *fake) { f.Problems = []report.Problem{{Key: report.SiteOffKey}} },
 	} {
 		f := newFake()
 		change(f)

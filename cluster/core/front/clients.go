@@ -10,7 +10,6 @@ import (
 	"clade/cluster/core/sanpaths"
 	"clade/cluster/core/wire"
 	"clade/membership"
-	"clade/raid"
 )
 
 // client is a host that uses the volume of a slot, or did.
@@ -93,15 +92,13 @@ type slotClients struct {
 // mounted the new one from such an owner. So no host is refused before the upgrade is finished, and
 // nothing that was noted until then counts afterwards.
 type Clients struct {
-	slots    slotTable[slotClients]
-	vols     *slotTable[*Volume] // by slot: those that are there now
-	ports    sanpaths.Clients
-	complete bool // the upgrade is finished: all owners report their clients
+	slots slotTable[slotClients]
+	vols  *slotTable[*Volume] // by slot: those that are there now
+	ports sanpaths.Clients
 
-	silentNodes []raid.NodeID // nodes whose release does not report clients
-	resume      int           // slot at which the next reports start
-	unreported  bool          // some client may be unreported
-	changes     uint64        // see Changes
+	resume     int    // slot at which the next reports start
+	unreported bool   // some client may be unreported
+	changes    uint64 // see Changes
 }
 
 const (
@@ -165,7 +162,7 @@ func (t *Clients) mayUse(v *Volume, r *aoe.Request, path int, write bool, nowNs 
 	if tool && !write && len(r.Frame) > askFrameMin {
 		return true // clade host check
 	}
-	if t.complete && c.use.Open() && !v.is(c.use) {
+	if c.use.Open() && !v.is(c.use) {
 		if tool && !c.use.Tools && !write {
 			return true // it may be an operator who looks for the cause on that host
 		}
@@ -243,16 +240,6 @@ func (s *slotClients) resent(mac aoe.MAC) {
 	}
 }
 
-// Follow says whether the upgrade is finished, and which nodes are of a release that does not
-// report the clients of its volumes. When it is finished, the table forgets what was noted while
-// such nodes may have owned volumes.
-func (t *Clients) Follow(trusts bool, reticent []raid.NodeID) {
-	if trusts && !t.complete {
-		*t = Clients{complete: true, vols: t.vols}
-	}
-	t.silentNodes = reticent
-}
-
 // Reports returns the clients to be reported now: each every two seconds, and immediately when it
 // has opened or closed a volume. The owner reports clients of its volumes; every node reports hosts
 // that have a deleted volume open, and those of which it only knows what was kept on disk.
@@ -265,9 +252,9 @@ func (t *Clients) Reports(nowNs int64) (out []wire.ClientReport) {
 		t.unreported = len(out) == clientsTellMax
 	}
 	return t.appendReports(out, nowNs, func(c *client, v *Volume) bool {
-		previous := t.complete && c.use.Open() && (v == nil || !v.is(c.use))
+		previous := c.use.Open() && (v == nil || !v.is(c.use))
 		turned := c.changedNs != 0 && nowNs-c.changedNs <= clientTurnNs
-		kept := t.complete && c.use.Open() && c.ioNs == 0
+		kept := c.use.Open() && c.ioNs == 0
 		// The room that a volume is rewound to may have been down when the host opened it.
 		rewinding := c.use.Open() && v != nil && len(v.Conf.Data.RewindTo) > 0
 		served := v != nil && v.Owner != nil && c.ioNs != 0
@@ -283,9 +270,6 @@ func (t *Clients) appendReports(out []wire.ClientReport, nowNs int64,
 	for i, first := 0, t.resume; i < len(t.slots); i++ {
 		slot := (first + i) % len(t.slots)
 		v := t.vols.get(membership.Slot(slot))
-		if v != nil && !t.complete && slices.Contains(t.silentNodes, v.Conf.Data.Owner) {
-			t.slots[slot] = slotClients{}
-		}
 		for i := range t.slots[slot].rows {
 			c := &t.slots[slot].rows[i]
 			if !due(c, v) {
@@ -296,7 +280,7 @@ func (t *Clients) appendReports(out []wire.ClientReport, nowNs int64,
 				return out
 			}
 			c.reportedNs, c.unreported = nowNs, false
-			r := wire.ClientReport{Slot: membership.Slot(slot), MAC: c.mac, Use: c.use, Early: !t.complete, IO: -1,
+			r := wire.ClientReport{Slot: membership.Slot(slot), MAC: c.mac, Use: c.use, IO: -1,
 				Paths: c.paths,
 				Reads: c.reads, Writes: c.writes, Resends: c.resends, Plan9: c.tags.fits >= tagFits}
 			if c.ioNs != 0 {
@@ -314,9 +298,6 @@ func (t *Clients) appendReports(out []wire.ClientReport, nowNs int64,
 // Remind makes the next reports name all hosts that have a deleted volume open. It reports whether
 // there are any.
 func (t *Clients) Remind(nowNs int64) (any bool) {
-	if !t.complete {
-		return false
-	}
 	for slot := range t.slots {
 		v := t.vols.get(membership.Slot(slot))
 		for i := range t.slots[slot].rows {
@@ -333,9 +314,6 @@ func (t *Clients) Remind(nowNs int64) (any bool) {
 func (t *Clients) Reported(nowNs int64, reports []wire.ClientReport) {
 	for i := range reports {
 		r := &reports[i]
-		if r.Early && t.complete {
-			continue
-		}
 		c := t.slots.at(r.Slot).row(r.MAC)
 		later := r.Use.Compare(c.use)
 		if later < 0 { // that node has missed what the host did since: tell it
@@ -366,7 +344,7 @@ func (t *Clients) Of(nowNs int64, v *Volume) []report.ClientStatus {
 	for _, c := range t.slots.get(v.Conf.Slot).rows {
 		previous := !v.is(c.use)
 		unused := !c.use.Open() && c.ioNs == 0
-		knownOpen := t.complete && c.use.Open()
+		knownOpen := c.use.Open()
 		if unused || (previous && !knownOpen) {
 			continue
 		}

@@ -29,9 +29,6 @@ type KnownClient struct {
 
 // Changes counts the changes of KnownClients in this process.
 func (t *Clients) Changes() uint64 {
-	if !t.complete {
-		return 0
-	}
 	return t.changes
 }
 
@@ -59,7 +56,6 @@ func (t *Clients) Load(known *KnownClients, next raid.VolumeID, cluster membersh
 		if k.Use.Vol == 0 || (known.Cluster != cluster && k.Use.Vol >= next) {
 			continue
 		}
-		t.complete = true
 		if c := t.slots.at(k.Slot).row(k.MAC); k.Use.Compare(c.use) > 0 {
 			c.use = k.Use
 		}

@@ -111,7 +111,7 @@ func TestARecoveredClusterKnowsItsHosts(t *testing.T) {
 func TestClientReportsOfManyVolumes(t *testing.T) {
 	const volumes, beatNs = 4096, 50 * ms
 	var vols slotTable[*Volume]
-	own := Clients{vols: &vols, complete: true}
+	own := Clients{vols: &vols}
 	nowNs := 10 * second
 	open := func(slot membership.Slot, host byte) {
 		own.mayUse(vols[slot], &aoe.Request{Src: aoe.MAC{2, host}}, 0, true, nowNs)

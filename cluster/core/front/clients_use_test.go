@@ -32,14 +32,10 @@ func (n *node) play(script string) (outcome string) {
 		"rollback":  func() { n.change(func(c *membership.Volume) { c.Data.Rewinds++ }) },
 		"rewinding": func() { n.change(func(c *membership.Volume) { c.Data.RewindTo = raid.DiskSet{1} }) },
 		"later":     func() { n.skip(sanpaths.ClientGoneNs) },
-		"old":       func() { *clients = Clients{vols: clients.vols} }, // the cluster is being upgraded
-		"still-old": func() { clients.Follow(false, nil) },
-		"upgraded":  func() { clients.Follow(true, nil) },
 		"restart": func() {
 			known := clients.Known(n.State.Cluster)
 			*clients = Clients{vols: clients.vols}
 			clients.Load(&known, n.State.NextVolume, n.State.Cluster)
-			clients.Follow(true, nil)
 		},
 	}
 	for word := range strings.FieldsSeq(script) {
@@ -96,11 +92,8 @@ func TestWhenAHostHasAVolumeOpen(t *testing.T) {
 		"write tool-read close tool-close": "closed",
 		"write restart":                    "open",
 		"write close restart":              "unused",
-		"write upgraded":                   "open",
-		"old write upgraded":               "unused",
 		"write delete create":              "stale",
 		"write close delete create":        "unused",
-		"old write delete create":          "unused",
 	} {
 		n := newNode(t)
 		n.play(script)
@@ -131,7 +124,6 @@ func TestAHostWithAStaleDeviceGetsNoAnswers(t *testing.T) {
 		"write restart delete create write":                    {silence, "refused"},
 		"write rollback write":                                 {silence, "refused"},
 		"write rollback close write":                           {success, "open"},
-		"old still-old write delete create write":              {success, "open"},
 	} {
 		n := newNode(t)
 		outcome := n.play(script)
@@ -153,7 +145,6 @@ func TestWhichRequestsAreSavedOrToldImmediately(t *testing.T) {
 		"write delete create close":       {2, 1},
 		"write delete create tool-close":  {1, 0},
 		"write close delete create close": {3, 0},
-		"old write":                       {0, 0},
 	} {
 		n := newNode(t)
 		n.play(script)
@@ -214,7 +205,6 @@ func TestWhichClientsANodeKeepsReporting(t *testing.T) {
 		"write delete":               {true, true},
 		"write delete create move":   {true, true},
 		"write close delete":         {false, false},
-		"old write delete":           {false, false},
 	} {
 		n := newNode(t)
 		n.play(script)
@@ -249,7 +239,7 @@ func TestOtherNodesLearnWhatTheOwnerKnowsOfAClient(t *testing.T) {
 	n.fr.Tick(n.fr.now + second)
 	want := []report.ClientStatus{{MAC: aoeHost, Open: true, IOAgeNs: n.fr.now - wroteNs, HeardAgeNs: second,
 		Paths: []int{0}, Reads: 2, Writes: 2, Resends: 1}}
-	peer := Clients{vols: &n.fr.slots, complete: true}
+	peer := Clients{vols: &n.fr.slots}
 	peer.Reported(n.fr.now, n.fr.Clients.Reports(n.fr.now))
 	for _, clients := range []*Clients{&n.fr.Clients, &peer} {
 		if got := clients.Of(n.fr.now, n.v); !reflect.DeepEqual(got, want) {
@@ -262,35 +252,19 @@ func TestWhichReportOnAClientPrevails(t *testing.T) {
 	for name, c := range map[string]struct {
 		script   string
 		turn     uint32
-		early    bool
 		want     string
 		corrects bool
 	}{
-		"a later one":                 {"write", 9, false, "closed", false},
-		"one of a node that was away": {"write", 0, false, "open", true},
-		"one from during an upgrade":  {"write", 9, true, "open", false},
-		"both are being upgraded":     {"old write", 9, true, "closed", false},
+		"a later one":                 {"write", 9, "closed", false},
+		"one of a node that was away": {"write", 0, "open", true},
 	} {
 		n := newNode(t)
 		n.play(c.script)
 		n.reports(second)
 		use := wire.ClientUse{Vol: n.v.ID, Epoch: n.v.Epoch, Turn: c.turn}
-		n.fr.Clients.Reported(n.fr.now, []wire.ClientReport{{Slot: 1, MAC: aoeHost, Use: use, Early: c.early, IO: -1}})
+		n.fr.Clients.Reported(n.fr.now, []wire.ClientReport{{Slot: 1, MAC: aoeHost, Use: use, IO: -1}})
 		if got, corrects := n.status(), n.reports(100*ms) > 0; got != c.want || corrects != c.corrects {
 			t.Errorf("%s: %s, the sender is corrected: %v", name, got, corrects)
-		}
-	}
-}
-
-// An owner of an earlier release does not report that a host has closed the volume.
-func TestClientsAreForgottenWhileAnOldReleaseOwnsTheVolume(t *testing.T) {
-	for script, want := range map[string]string{"old write": "open", "old write move": "unused", "write move": "open"} {
-		n := newNode(t)
-		n.play(script)
-		n.fr.Clients.Follow(false, []raid.NodeID{2})
-		n.reports(second)
-		if got := n.status(); got != want {
-			t.Errorf("%s: %s", script, got)
 		}
 	}
 }

@@ -56,7 +56,6 @@ type Known struct {
 
 	SectorCount uint8
 
-	PassesFrames bool // see membership.CapPassFrames
 	FastMoves    bool // migrations run as fast as they can, at the cost of initiators
 	MovesStopped bool // an operator has stopped all migrations
 

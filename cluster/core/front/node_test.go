@@ -74,9 +74,8 @@ func newEmptyNode(t *testing.T) *node {
 	n.fr = New(cfg, &n.lease.Record)
 	n.fr.Tick(10 * second)
 	k := &n.fr.Known
-	k.FrameBytes, k.Peers, k.PassesFrames = []int{0, 0}, []raid.NodeID{2}, true
+	k.FrameBytes, k.Peers = []int{0, 0}, []raid.NodeID{2}
 	k.Clock.NowMs = 1_700_000_000_000
-	n.fr.Clients.Follow(true, nil)
 	n.follow()
 	n.turn()
 	return n

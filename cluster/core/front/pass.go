@@ -31,7 +31,7 @@ const finishMaxNs = 50 * ms
 func (fr *Front) FollowHandoff(v *Volume) {
 	if next := v.Conf.Handoff; next != 0 && next != fr.cfg.Node {
 		v.limiter.release(fr, v, true) // their hosts would have to repeat them, and have learned to wait long
-		v.releaseWhenDrained(fr.now, fr.Known.PassesFrames)
+		v.releaseWhenDrained(fr.now)
 	} else if v.Conf.Data.Epoch == v.Epoch && v.Conf.Data.Released < v.Epoch && v.handoff.passed == 0 {
 		v.handoff.beganNs = 0
 	}
@@ -39,11 +39,11 @@ func (fr *Front) FollowHandoff(v *Volume) {
 
 // releaseWhenDrained ends the local owner when it has finished what it has admitted. It is called
 // until then.
-func (v *Volume) releaseWhenDrained(nowNs int64, passes bool) {
+func (v *Volume) releaseWhenDrained(nowNs int64) {
 	if v.handoff.beganNs == 0 {
 		v.handoff.beganNs, v.handoff.passed = max(nowNs, 1), 0
 	}
-	if v.Drained() || nowNs-v.handoff.beganNs >= finishMaxNs || !passes {
+	if v.Drained() || nowNs-v.handoff.beganNs >= finishMaxNs {
 		v.Owner.Release(nowNs)
 	}
 }
@@ -72,7 +72,7 @@ func (fr *Front) forward(v *Volume, r *aoe.Request, f *SANFrame) bool {
 		to = v.Conf.Data.Owner
 	}
 	if to == 0 || to == fr.cfg.Node || !fr.Known.connected(to) || v.handoff.passed == earlyMax ||
-		r.Command != aoe.CommandATA || r.Dst == aoe.Broadcast || fr.now-f.RxNs > IntakeAgeNs || !fr.Known.PassesFrames {
+		r.Command != aoe.CommandATA || r.Dst == aoe.Broadcast || fr.now-f.RxNs > IntakeAgeNs {
 		return false
 	}
 	v.handoff.passed++

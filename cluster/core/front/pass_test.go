@@ -27,17 +27,14 @@ func (n *node) drainSlowly() frame {
 
 func TestAHandoffWaitsBrieflyForAdmittedRequests(t *testing.T) {
 	for name, c := range map[string]struct {
-		passes  bool
 		diskNs  int64
 		want    string
 		afterNs int64 // the volume has moved by then
 	}{
-		"a fast disk":       {true, 10 * ms, success, 30 * ms},
-		"a slow disk":       {true, finishMaxNs + 60*ms, silence, 0},
-		"during an upgrade": {false, 10 * ms, silence, 0},
+		"a fast disk": {10 * ms, success, 30 * ms},
+		"a slow disk": {finishMaxNs + 60*ms, silence, 0},
 	} {
 		n := newNode(t)
-		n.fr.Known.PassesFrames = c.passes
 		read := n.drainSlowly()
 		n.run(c.diskNs)
 		n.diskStuck = false
@@ -111,10 +108,6 @@ func TestWhichFramesArePassedToTheNextOwner(t *testing.T) {
 		}, earlyMax, true},
 		"the next owner is not connected": {func(n *node) {
 			n.fr.Known.Peers = nil
-			write(n)
-		}, 0, true},
-		"the next owner cannot read them": {func(n *node) {
-			n.fr.Known.PassesFrames = false
 			write(n)
 		}, 0, true},
 		"a failover instead": {func(n *node) {

@@ -210,7 +210,7 @@ func (fr *Front) Step(v *Volume) {
 		return
 	}
 	if v.handoff.beganNs != 0 {
-		v.releaseWhenDrained(fr.now, fr.Known.PassesFrames)
+		v.releaseWhenDrained(fr.now)
 	}
 	v.Owner.Tick(fr.now)
 	fr.stepReservations(v)

@@ -33,7 +33,7 @@ const (
 func (o *Origin) send(f blockmap.Fetch) {
 	origin := o.v.Conf.Origin
 	q := wire.Fetch{Clone: o.v.ID, Parent: origin.Parent, Snapshot: origin.Snapshot, From: f.From, To: f.To,
-		Ranges: f.Ranges, Background: f.Background && o.node.Known.State.Has(membership.CapBackgroundFetch)}
+		Ranges: f.Ranges, Background: f.Background}
 	parent := o.node.Known.State.Volume(origin.Parent)
 	if parent == nil {
 		o.Fetched(&wire.Fetched{Fetch: q, Outcome: wire.FetchMissing})

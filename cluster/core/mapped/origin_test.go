@@ -359,16 +359,12 @@ func TestAFlattenCountsOnTheSpaceOfADeletion(t *testing.T) {
 	expectError(t, err, "")
 }
 
-func TestAFetchForATransferIsMarkedOnlyIfAllNodesKnowThat(t *testing.T) {
-	for level, want := range map[membership.Capability]bool{
-		membership.CapBackgroundFetch - 1: false, membership.CapBackgroundFetch: true,
-	} {
-		parent, clone := newOrphan(t)
-		parent.Conf.Data.Owner, clone.State.FeatureLevel = 2, int(level)
-		clone.Read(&raid.IO{Bytes: raid.BlockBytes, Background: true})
-		clone.run(turnNs)
-		expect(t, "background", clone.fetches[0].Msg.Fetch.Background, want)
-	}
+func TestAFetchForATransferIsMarked(t *testing.T) {
+	parent, clone := newOrphan(t)
+	parent.Conf.Data.Owner = 2
+	clone.Read(&raid.IO{Bytes: raid.BlockBytes, Background: true})
+	clone.run(turnNs)
+	expect(t, "background", clone.fetches[0].Msg.Fetch.Background, true)
 }
 
 func TestAParentThatAnswersAProbeIsNoLongerSilent(t *testing.T) {

@@ -9,19 +9,6 @@ import (
 	"clade/raid"
 )
 
-// The cluster would refuse the command.
-func TestForceIsNotAdvisedBelowLevel7(t *testing.T) {
-	level := membership.LevelOf(&membership.Force{})
-	for _, at := range []int{level - 1, level} {
-		s := Status{FeatureLevel: at, Disks: []DiskStatus{{ID: 1, State: "ok"}, {ID: 2, State: "missing"}, {ID: 3, State: "failed"}}}
-		v := VolumeStatus{Address: "e7.1", Health: "down", InSync: raid.DiskSet{1, 2, 3}, Forcing: &membership.Forcing{Whole: raid.DiskSet{1}, Gone: raid.DiskSet{2, 3}}}
-		s.volumeProblem(&v)
-		if told := strings.Contains(s.Problems[0].Do, "volume force"); told != (at >= level) {
-			t.Errorf("level %d: %q", at, s.Problems[0].Do)
-		}
-	}
-}
-
 // Disks that were missing during a recovery count as detached too. Only a stale copy may be left.
 func TestStatusSaysHowToContinueWithoutDetachedDisks(t *testing.T) {
 	for want, f := range map[string]membership.Forcing{

@@ -113,16 +113,6 @@ func TestAPausedRebuildIsAProblem(t *testing.T) {
 	}
 }
 
-// The advice uses only commands that the cluster's feature level supports.
-func TestAdviceForADiskWithBadBlocks(t *testing.T) {
-	for level, want := range map[int]string{8: "clade disk detach 2", 9: "clade disk replace 2 PATH on node n2, or let the other disks take its data"} {
-		s := Status{FeatureLevel: level}
-		if s.badBlocks(&DiskStatus{ID: 2, NodeName: "n2", State: "ok", BadBlocks: 9, BadPlaces: 9}); !strings.Contains(s.Problems[0].Do, want) {
-			t.Errorf("level %d: %s", level, s.Problems[0].Do)
-		}
-	}
-}
-
 // Progress is shown as soon as the change is requested.
 func TestALayoutChangeReportsItsProgress(t *testing.T) {
 	w := movingCluster()

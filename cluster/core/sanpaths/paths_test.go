@@ -204,7 +204,6 @@ func TestWhenJumboFramesMayBeTurnedOn(t *testing.T) {
 		}, jumbo{lost, passes}},
 		"a small MTU":         {func(n *san) { n.watches[0].MTU(1, 1500) }, jumbo{passes, untried}},
 		"they are on already": {func(n *san) { n.State.SectorCount = 16 }, jumbo{untried, untried}},
-		"during an upgrade":   {func(n *san) { n.State.FeatureLevel = 11 }, jumbo{untried, untried}},
 		"no peer is heard":    {func(n *san) { n.lose = all }, jumbo{lost, passes}},
 		"there is no peer":    {func(n *san) { n.State.Nodes = n.State.Nodes[:1] }, jumbo{passes, passes}},
 		"all peers are down": {func(n *san) {

@@ -219,7 +219,6 @@ type ClientReport struct {
 	Slot    membership.Slot
 	MAC     aoe.MAC
 	Use     ClientUse
-	Early   bool  `json:",omitempty"` // the sender's cluster has yet to finish an upgrade: see clientTable
 	IO      int64 // age of its last read or write in ns; below 0: none
 	Heard   int64 `json:",omitempty"` // and of its last request of any kind, plus 1; 0: none
 	Paths   uint8

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net"
+	"slices"
 	"strings"
 	"time"
 
@@ -13,6 +14,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
+	"clade/cluster/poll"
 	"clade/cluster/refusal"
 )
 
@@ -96,6 +98,9 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 	}
 	switch argument {
 	case "VOLUME", "PATTERN":
+		if cmd.Name() == "undelete" {
+			return completeTrash(s), cobra.ShellCompDirectiveNoFileComp
+		}
 		return completeVolume(s, "", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveKeepOrder
 	case "VOLUME@SNAPSHOT": // the snapshot is optional
 		if !strings.Contains(typed, "@") {
@@ -107,6 +112,8 @@ func complete(cmd *cobra.Command, argument, typed string) (out []cobra.Completio
 			return completeVolume(s, "@", typed), cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
 		}
 		out = completeSnapshot(ctx, &t, s, typed)
+	case "VOLUME@TIME":
+		return completeBackup(ctx, &t, typed)
 	case "GROUP", "GROUP@NAME":
 		return completeGroup(ctx, &t, s, argument, typed)
 	case "ADDRESS":
@@ -155,6 +162,56 @@ func completeVolume(s *report.LocalStatus, suffix, typed string) (out []cobra.Co
 		}
 	}
 	return out
+}
+
+// completeTrash offers the names that the volumes in the trash had.
+func completeTrash(s *report.LocalStatus) (out []cobra.Completion) {
+	for i := range s.Volumes {
+		if v := &s.Volumes[i]; v.Trash != nil {
+			out = append(out, cobra.CompletionWithDesc(v.Trash.Name, v.Address))
+		}
+	}
+	return out
+}
+
+// completeBackup offers the volumes that have backups, or the backups of the volume before the @.
+func completeBackup(ctx context.Context, t *Target, typed string) ([]cobra.Completion, cobra.ShellCompDirective) {
+	volume, _, chosen := strings.Cut(typed, "@")
+	words, _ := ask(t, func(c *client.Client) (words []string, _ error) { // errors leave less to offer
+		active, _ := c.Backups().Series(ctx)
+		idle, _ := c.Backups().IdleSeries(ctx)
+		for _, x := range slices.Concat(active, idle) {
+			switch {
+			case x.Volume == "" || x.Backups == 0:
+			case !chosen:
+				words = append(words, x.Volume)
+			case x.Volume == volume:
+				for _, b := range listSeries(ctx, c.Backups(), &x) {
+					words = append(words, volume+"@"+b.Time)
+				}
+			}
+		}
+		return words, nil
+	})
+	unsafe := func(word string) bool { return refusal.Quote(word) != word } // see completeSnapshot
+	words = slices.Compact(slices.Sorted(slices.Values(slices.DeleteFunc(words, unsafe))))
+	if chosen {
+		return words, cobra.ShellCompDirectiveNoFileComp
+	}
+	return words, cobra.ShellCompDirectiveNoFileComp | cobra.ShellCompDirectiveNoSpace
+}
+
+// listSeries returns the backups of a series. If an agent needs longer to list them than ctx
+// allows, the next completion finds its result.
+func listSeries(ctx context.Context, c client.Backups, x *api.BackupSeries) (backups []api.ListedBackup) {
+	poll.Until(ctx, poll.Forever, func() bool {
+		listing, err := c.List(ctx, x.Repository, api.BackupListingOptions{Series: x.ID})
+		if err == nil {
+			backups = listing.Backups
+		}
+		return err != nil || !listing.Pending
+	})
+	return backups
 }
 
 // completeGroup offers the groups, or the snapshots of the group that stands before the @.

@@ -13,7 +13,6 @@ import (
 	"clade/cluster/client"
 	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 const timezoneUsage = "time zone of the schedule, such as Europe/Berlin (initially UTC)"
@@ -167,18 +166,7 @@ func (f *scheduleFlags) over(cmd *cobra.Command, s wire.Schedule) wire.Schedule 
 
 // previewGroupSchedule is the dry run of group schedule.
 func previewGroupSchedule(cmd *cobra.Command, t *Target, g *api.Group, want api.Schedule) (*api.Result, error) {
-	ctx := cmd.Context()
 	return askGroups(t, func(c client.Groups) (*api.Result, error) {
-		planned, err := c.PreviewSchedule(ctx, api.GroupByID(g.ID), want)
-		olderNode := api.HasCode(err, api.CodeNoRoute) || api.HasCode(err, api.CodeNeedsUpgrade)
-		if !olderNode || want.Timezone != "" {
-			return planned, err
-		}
-		have, err := c.Snapshots(ctx, api.GroupSnapshotQuery{Group: g.Name})
-		if err == nil {
-			_, err = t.plan(ctx, &membership.GroupSchedule{Group: membership.GroupID(g.ID),
-				Schedule: membership.SetSchedule(want)})
-		}
-		return service.DescribeGroupSchedule(g, want, have), err
+		return c.PreviewSchedule(cmd.Context(), api.GroupByID(g.ID), want)
 	})
 }

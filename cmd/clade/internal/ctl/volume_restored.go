@@ -72,10 +72,6 @@ func (r rescue) chooseSide(cmd *cobra.Command, out output, s *report.LocalStatus
 
 func (r rescue) planSides(ctx context.Context, s *report.LocalStatus, keep string) (*sidePlan, error) {
 	v := r.volume
-	if !membership.CapCommitFloors.At(s.FeatureLevel) {
-		return nil, refusal.Fail(refusal.Refused, "Finish the upgrade first: clade upgrade finish",
-			"volume %s cannot be forced at this feature level: %s", named(v), s.WentBackText(v.WentBack))
-	}
 	survey, err := r.survey(ctx)
 	if err != nil {
 		return nil, err

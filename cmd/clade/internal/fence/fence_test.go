@@ -2,6 +2,7 @@ package fence
 
 import (
 	"bytes"
+	"context"
 	"encoding/json"
 	"encoding/xml"
 	"net/http"
@@ -16,8 +17,11 @@ import (
 
 	"clade/aoe"
 	"clade/cluster/admin/lowlevel"
+	"clade/cluster/admin/rest"
+	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
 	"clade/raid"
@@ -56,42 +60,70 @@ func newNode(t *testing.T, attached ...string) *node {
 			{ID: 2, Address: "e7.1", Slot: 1, Name: "one", Access: report.AccessHosts, Attached: attached},
 			{ID: 1, Address: "e7.2", Slot: 2, Name: "two", Access: report.AccessNobody},
 			{ID: 3, Address: "e7.3", Slot: 3, Name: "three", Access: report.AccessOpen}}}}
-	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		n.mu.Lock()
-		defer n.mu.Unlock()
-		if !slices.Contains([]string{lowlevel.PathStatus, lowlevel.PathSnapshots, lowlevel.PathRequest}, r.URL.Path) {
-			http.NotFound(w, r) // the client then uses these low-level routes
-			return
-		}
-		if n.update != nil {
-			n.update(&n.status)
-		}
-		var answer any = report.LocalStatus{Status: &n.status}
-		if r.URL.Path == lowlevel.PathRequest {
-			time.Sleep(n.delay)
-			var q struct {
-				Type string
-				Body []byte
-			}
-			if err := json.NewDecoder(r.Body).Decode(&q); err != nil {
-				t.Error(err)
-			}
-			if n.requests, answer = append(n.requests, q.Type+" "+string(q.Body)), (struct{}{}); n.silent {
-				w.WriteHeader(http.StatusServiceUnavailable)
-				answer = api.Error{Message: "not confirmed", Code: api.CodeNoAnswer}
-			}
-			if c, err := membership.ParseCommand(q.Type, q.Body); err == nil && n.execute != nil {
-				if err := n.execute(c); err != nil {
-					w.WriteHeader(http.StatusConflict)
-					answer = api.Error{Message: err.Error(), Code: api.CodeConflict, Refused: true}
-				}
-			}
-		}
-		_ = json.NewEncoder(w).Encode(answer) // the agent reports what is missing
-	}))
+	mux := http.NewServeMux()
+	manager := service.New(nodeBackend{node: n})
+	manager.EnableReplication(nil, nil)
+	for _, route := range rest.Routes(manager) {
+		mux.Handle(route.Pattern, route.Handler)
+	}
+	mux.HandleFunc(lowlevel.PathStatus, func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(report.LocalStatus{Status: n.current()}) // the agent reports what is missing
+	})
+	s := httptest.NewServer(mux)
 	t.Cleanup(s.Close)
 	n.url = s.URL
 	return n
+}
+
+// current returns a copy of the status that later changes do not affect.
+func (n *node) current() *report.Status {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.update != nil {
+		n.update(&n.status)
+	}
+	s := n.status
+	s.Volumes, s.Hosts = slices.Clone(s.Volumes), slices.Clone(s.Hosts)
+	return &s
+}
+
+// nodeBackend puts the real routes of the resource API on top of a node.
+type nodeBackend struct {
+	service.Backend
+	node *node
+}
+
+func (b nodeBackend) Status(_ context.Context, seen *service.Status, _ ...string) (*service.Status, error) {
+	if seen != nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	return &service.Status{Cluster: *b.node.current()}, nil
+}
+
+func (b nodeBackend) State(context.Context) (*membership.State, error) {
+	return b.node.current().Hardware(), nil
+}
+
+func (b nodeBackend) Outline(context.Context) (*report.Status, error) { return b.node.current(), nil }
+func (nodeBackend) Barrier(context.Context) error                     { return nil }
+func (nodeBackend) UpToDate(context.Context) bool                     { return true }
+
+func (b nodeBackend) Execute(_ context.Context, q wire.AdminRequest) (*wire.AdminReply, error) {
+	n := b.node
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	time.Sleep(n.delay)
+	n.requests = append(n.requests, q.Type+" "+string(q.Body))
+	if c, err := membership.ParseCommand(q.Type, q.Body); err == nil && n.execute != nil {
+		if err := n.execute(c); err != nil {
+			return nil, &api.Error{Status: http.StatusConflict, Message: err.Error(), Code: api.CodeConflict,
+				Refused: true}
+		}
+	}
+	if n.silent {
+		return nil, &api.Error{Status: http.StatusServiceUnavailable, Message: "not confirmed", Code: api.CodeNoAnswer}
+	}
+	return &wire.AdminReply{}, nil
 }
 
 func (n *node) with(do func()) {
