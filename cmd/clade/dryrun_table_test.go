@@ -123,8 +123,9 @@ var nvmeStages = []stage{
 }
 
 var accessStages = []stage{
-	{at: "n1", prepare: running("n1", "volume create db --size 4MiB --thin", "host add web --mac 02:00:00:00:00:01",
-		"token create ops --role read", "shelf add 8 --no-wait"), actions: []action{
+	{at: "n1", prepare: running("n1", "volume create db --size 4MiB --thin --access open",
+		"host add web --mac 02:00:00:00:00:01", "token create ops --role read",
+		"shelf add 8 --no-wait"), actions: []action{
 		refused("volume detach db web", ""), // it is open to all
 		refused("volume attach db typo", ""),
 		accepted("volume attach db web", ""),

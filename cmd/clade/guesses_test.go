@@ -16,7 +16,7 @@ func TestCommandsWorkAsUsersGuessThem(t *testing.T) {
 	s.expect("n1", "volume handoff db n9", `no node "n9"`, "[exit 4]")
 
 	s.expect("n1", "volume attach db,typo web", "[exit 6]")
-	s.expect("n1", "volume show db", "open to all")
+	s.expect("n1", "volume show db", "not attached to any host")
 	s.expect("n1", "volume attach db,logs web", "(db) is attached to web", "(logs) is attached to web")
 	s.expect("n1", "host show web", "e7.1", "e7.2")
 	s.expect("n1", "host show nobody", "clade host list", "[exit 6]")

@@ -156,6 +156,7 @@ func newSiteWith(t testing.TB, shape lab.Spec) *site {
 	var err error
 	shape.Name, shape.Dir, shape.Binary = filepath.Base(dir), filepath.Join(dir, "lab"), s.binary
 	shape.Held, shape.Slots, shape.DiskBytes = true, -1, cmp.Or(shape.DiskBytes, 16<<30)
+	shape.NotStrict = true // the same test on physical and virtual machines
 	s.lab, err = lab.Up(within(t), shape, nil)
 	must(t, err)
 	t.Cleanup(func() { must(t, s.lab.Down()) })

@@ -30,7 +30,8 @@ func TestMachinesAreReinstalledAndMovedUnderLoad(t *testing.T) {
 		nodes = append(nodes, m)
 	}
 	const healthy = "clade status --wait --nodes 3 --timeout 2m"
-	nodes[0].run(untilHealthy + "; " + healthy + "; clade volume create db --slot 1 --size 4MiB; " + healthy)
+	nodes[0].run(untilHealthy + "; " + healthy + "; clade volume create db --slot 1 --size 4MiB --access open")
+	nodes[0].run(healthy)
 	defer s.overwrite("e7.1 -i san --timeout 2m")()
 
 	// Only the first machine waits for its node's minute of silence.

@@ -96,6 +96,7 @@ func newSite(t testing.TB, spec lab.Spec) *site {
 	if !*long {
 		spec = spec.WithSmallDisks()
 	}
+	spec.NotStrict = true // the same test on physical and virtual machines
 	l, err := lab.Up(within(t, 10*time.Minute), spec, nil)
 	must(t, err)
 	t.Cleanup(func() {

@@ -77,7 +77,7 @@ func (s *nvmeSite) compareWithAoE() {
 	must(s.t, err)
 	defer host.Close()
 	must(s.t, s.lab.AddAoEHost(ctx, "reader", []aoe.MAC{host.MAC()}))
-	s.clade("volume attach db reader")
+	s.clade("volume attach db reader --shared")
 	client, err := host.NewClient(initiator.Config{MAC: host.MAC(), Shelf: 7, Slot: 1})
 	must(s.t, err)
 	sum := s.sh(`head -c 1048576 /dev/urandom > /tmp/data

@@ -60,7 +60,11 @@ func (l *Lab) memberFlags(i int, disks []string) []string {
 }
 
 func (l *Lab) initArgs() []string {
-	return append([]string{"init", "--cluster", l.Spec.Name, "--shelf", strconv.Itoa(int(l.Spec.Shelf))}, l.memberFlags(0, l.disksOf(0))...)
+	args := []string{"init", "--cluster", l.Spec.Name, "--shelf", strconv.Itoa(int(l.Spec.Shelf))}
+	if l.Spec.NotStrict {
+		args = append(args, "--strict=false")
+	}
+	return append(args, l.memberFlags(0, l.disksOf(0))...)
 }
 
 func (l *Lab) joinArgs(i int, token string) []string {

@@ -52,6 +52,7 @@ func newLab(t testing.TB, spec Spec) *Lab {
 	if _, isTest := t.(*testing.T); isTest && !*long && *snapshotsFor == 0 {
 		spec = spec.WithSmallDisks()
 	}
+	spec.NotStrict = true // the same test on physical and virtual machines
 	l, err := Up(context.Background(), spec, nil)
 	if err != nil {
 		t.Fatal(err)

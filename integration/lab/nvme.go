@@ -11,6 +11,7 @@ import (
 	"clade/cluster/core/nvme"
 	"clade/cluster/host/nvmehost"
 	"clade/cluster/local/config"
+	"clade/membership"
 )
 
 const (
@@ -68,9 +69,25 @@ func (l *Lab) AddAoEHost(ctx context.Context, name string, macs []aoe.MAC, slots
 func (l *Lab) addHost(ctx context.Context, name string, args []string, slots []uint8) (printed string, err error) {
 	printed, err = l.Run(ctx, 0, l.hostArgs(name, args))
 	for i := 0; err == nil && i < len(slots); i++ {
-		_, err = l.Run(ctx, 0, l.attachArgs(slots[i], name))
+		err = l.attach(ctx, slots[i], name)
 	}
 	return printed, err
+}
+
+// attach shares a volume that has a host already.
+func (l *Lab) attach(ctx context.Context, slot uint8, host string) error {
+	s, err := l.AskNode(ctx, l.Nodes[0].Name)
+	if err != nil {
+		return err
+	}
+	args := l.attachArgs(slot, host)
+	for _, v := range s.Volumes {
+		if int(v.Slot) == int(slot) && len(v.Attached) > 0 && membership.CapShared.At(s.FeatureLevel) {
+			args = append(args, "--shared")
+		}
+	}
+	_, err = l.Run(ctx, 0, args)
+	return err
 }
 
 // AttachInitiators lets the initiators' machine use all volumes of a new lab, over each of the

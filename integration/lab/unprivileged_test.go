@@ -208,7 +208,7 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 	}
 	must(t, os.WriteFile(s.path("wrong"), []byte(nvme.NewKey([32]byte{}).Reveal()), 0o644))
 	s.says("initiator read"+login+last.Address+" --key-file wrong", 4, "--key-file")
-	s.says("initiator read"+login+"e1.1", 4, "clade volume attach")
+	s.says("initiator read"+login+"e1.1", 4, "--attach e1.1")
 	s.says("initiator copy"+login+last.Name+" "+last.Name, 2, "./NAME")
 	s.says("init --dir n4 --advertise 127.0.0.1 --san none,lo", 2, "either")
 	var invitation struct{ Token string }

@@ -61,7 +61,7 @@ func (u *upgrading) useNewFeatures(ctx context.Context) error {
 		if _, err := u.clade(ctx, "snapshot create e7.4 former"); err != nil {
 			return err
 		}
-		if _, err := u.clade(ctx, "volume clone e7.4@former clone --slot 10"); err != nil {
+		if _, err := u.clade(ctx, "volume clone e7.4@former clone --slot 10 --access open"); err != nil {
 			return err
 		}
 		former, data := u.kept.sum, slices.Repeat([]byte("new way "), keptBytes/8)

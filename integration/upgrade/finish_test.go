@@ -50,8 +50,14 @@ func levelWaits(t *testing.T, before, now string, level int) {
 		return s.Level == level && s.notice("upgrade") == "clade upgrade finish"
 	})
 	n2.refused("not confirmed", now, "upgrade", "finish")
+	if out := n2.must(now, "upgrade", "finish", "--dry-run"); !strings.Contains(out, "default-access open") {
+		t.Errorf("finish does not say that new volumes will be closed:\n%s", out)
+	}
 	n2.must(now, "upgrade", "finish", "--yes")
 	n1.await(now, "at the new level", func(s *status) bool { return s.Level == membership.MaxFeatureLevel && s.notice("upgrade") == "" })
+	if out := n1.must(now, "volume", "default-access"); !strings.HasPrefix(out, "nobody") {
+		t.Errorf("the default access is %s", out)
+	}
 	n1.must(now, "upgrade", "finish") // nothing is left to ask
 
 	n3 := newNode(t, "n3")

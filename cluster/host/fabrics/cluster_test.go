@@ -49,7 +49,7 @@ func TestAnotherClusterHasAnOldAddress(t *testing.T) {
 		t.Errorf("paths would lead to %v", up)
 	}
 	_, err = c.Locate(ctx, Host{NQN: "nqn.detached"}, "db")
-	wantError(t, err, "clade volume attach")
+	wantError(t, err, "--attach db")
 
 	own.Kill(0)
 	_, err = c.Locate(ctx, web, "db")
