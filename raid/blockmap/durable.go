@@ -18,6 +18,7 @@ import (
 //     are durable (DURABLE_COPY). Meanwhile, a tree block's changes go to its copy too
 //     (DURABLE_MIRROR). The copies are not allocated yet, so a takeover simply forgets them.
 //   - The old blocks of a move are not reused until the new entries are durable (DURABLE_SOURCE).
+//     The head has the range of their pages, all of which a new owner avoids (DURABLE_TAKEOVER).
 
 // notYet is the time at which an uncommitted change becomes durable.
 const notYet = math.MaxInt64
@@ -90,20 +91,36 @@ type moveQueue struct {
 	sources map[uint64]*pendingMove // the same by old location
 	mirrors map[uint64]uint64       // the new location of each tree block among them
 	retired []retiredBlocks
+
+	inherited bool // the previous owner's retired blocks are known
 }
 
 // retiredBlocks are free blocks that a move has left.
 type retiredBlocks struct {
-	places    []uint64
+	places    []uint64 // nil: the previous owner has retired them
+	pages     pageRange
 	durableNs int64 // of the change that has freed them
 }
 
+// pageRange is the pages from one up to, but without, another. The zero value is empty.
+type pageRange struct{ from, to uint32 }
+
+func (r pageRange) contains(page int) bool { return int(r.from) <= page && page < int(r.to) }
+
+func (r pageRange) union(other pageRange) pageRange {
+	if r.to == 0 {
+		return other
+	}
+	return pageRange{min(r.from, other.from), max(r.to, other.to)}
+}
+
 // waits reports whether blocks are held for moves.
-func (s *Sweep) waits() bool { return len(s.m.space.held) > 0 }
+func (s *Sweep) waits() bool { return len(s.m.space.held) > 0 || s.m.space.avoided.to > 0 }
 
 // congested reports whether no further move may start, because hosts need the remaining space.
 func (s *Sweep) congested() bool {
-	return s.waits() && int64(len(s.m.space.held)) >= min(s.m.alloc.free()/2, heldMax)
+	r := &s.m.space
+	return r.avoided.to > 0 || (s.waits() && int64(len(r.held)) >= min(s.m.alloc.free()/2, heldMax))
 }
 
 // enqueue begins a change that writes blocks to the locations that fit has found.
@@ -216,22 +233,43 @@ func (s *Sweep) retire(list []relocation) {
 	m := s.m
 	m.alloc.releaseSources(list)
 	if m.cfg.DurableNs > 0 {
-		places := sources(list)
-		for _, place := range places {
-			m.space.held[place] = true
+		x := retiredBlocks{places: sources(list), durableNs: notYet}
+		for _, place := range x.places {
+			page, _, _ := m.space.page(place)
+			m.space.held[place], x.pages = true, x.pages.union(pageRange{uint32(page), uint32(page + 1)})
 		}
-		s.queue.retired = append(s.queue.retired, retiredBlocks{places, notYet})
+		s.queue.retired = append(s.queue.retired, x)
+		s.noteRetired()
+	}
+}
+
+// noteRetired updates the head. The first time, it takes over what the previous owner has retired.
+func (s *Sweep) noteRetired() {
+	m, q := s.m, &s.queue
+	h := &m.head.mend
+	if !q.inherited && h.retired.to > 0 && m.cfg.DurableNs > 0 {
+		m.space.avoided = h.retired
+		q.retired = append(q.retired, retiredBlocks{pages: h.retired, durableNs: m.now + m.cfg.DurableNs})
+	}
+	q.inherited, h.retired = true, pageRange{}
+	for _, x := range q.retired {
+		h.retired = h.retired.union(x.pages)
 	}
 }
 
 // expireRetired makes old blocks available whose time has come.
 func (s *Sweep) expireRetired() {
-	q := &s.queue
+	q, r := &s.queue, &s.m.space
 	for len(q.retired) > 0 && s.m.now >= q.retired[0].durableNs {
 		for _, place := range q.retired[0].places {
-			s.m.space.unhold(place)
+			r.unhold(place)
+		}
+		if q.retired[0].places == nil {
+			r.avoided = pageRange{}
+			r.reconsider()
 		}
 		q.retired = q.retired[1:]
+		s.noteRetired()
 	}
 }
 

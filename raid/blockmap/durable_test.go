@@ -102,6 +102,8 @@ func (r *lossyRun) step() {
 		delete(r.snapshots, gen)
 	case x < 40:
 		r.m.head.next = 0 // the search for free blocks wraps around
+	case x < 41:
+		r.takeOver(r.m.cfg)
 	case x < 60:
 		k.Step(true)
 		r.settle()
@@ -223,5 +225,28 @@ func init() {
 	})
 	for _, name := range []string{"DURABLE_MARK", "DURABLE_COPY", "DURABLE_MIRROR", "DURABLE_SOURCE"} {
 		stories[name] = anyLoss
+	}
+	stories["DURABLE_TAKEOVER"] = func(t testing.TB) string {
+		s := newSpilt(t)
+		s.m.cfg.DurableNs = cacheNs
+		s.resumeShrinking()
+		for ; s.m.Snapshots.Sweep.Status().Moved == 0; s.nowNs++ {
+			s.vacateStep()
+		}
+		s.restart() // without the confinement
+		s.run((*Keeper).List)
+		allocates := func(l uint64) bool {
+			s.m.head.next = cursorAt(s.m.space.parts[1].page, 0)
+			s.mustWrite(l, filled(2))
+			return s.placeOf(l) >= s.m.cfg.Parts[0]
+		}
+		if allocates(1) {
+			return "a new owner reuses a block that a move has just left"
+		}
+		s.nowNs += cacheNs
+		if s.settle(); !allocates(2) {
+			return "a new owner avoids free blocks permanently"
+		}
+		return ""
 	}
 }

@@ -28,6 +28,8 @@ type freeSpace struct {
 	held   map[uint64]bool // free blocks that moves still need: see durable.go
 	vacate vacating
 
+	avoided pageRange // in which the previous owner's moves have just freed blocks
+
 	index         pageIndex
 	segmentBlocks uint64
 

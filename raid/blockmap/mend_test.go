@@ -99,8 +99,8 @@ func init() {
 }
 
 var mendStories = map[string]func(t testing.TB) string{
-	// The first write after a snapshot copies the path to its block. One copy is lost, and its place
-	// holds the same block of a deleted snapshot.
+	// The first write after a snapshot copies the path to its block. One copy is lost, and its
+	// place holds the same block of a deleted snapshot.
 	"MEND_SEAL": func(t testing.TB) (why string) {
 		for depth := range levelsMax {
 			s := newStraight(t, sealedThin())
@@ -137,7 +137,8 @@ var mendStories = map[string]func(t testing.TB) string{
 	},
 	// A block of the live tree was never stored, and the snapshot table is unreadable.
 	"MEND_UNKNOWN": func(t testing.TB) (why string) {
-		for depth, lost := range [levelsMax]uint64{2*leafBlocks - 2, 2*leafBlocks - 2, 2*leafBlocks - 2, leafBlocks} {
+		all := sealedThin().Blocks
+		for depth, lost := range [levelsMax]uint64{all, all, all, leafBlocks} {
 			s := newStraight(t, sealedThin())
 			s.mustWrite(0, filled(1))
 			s.create("a")
@@ -175,7 +176,8 @@ var mendStories = map[string]func(t testing.TB) string{
 	},
 	// A block of the live tree is unreadable. Hosts can restore what was below it.
 	"MEND_LEAF": func(t testing.TB) (why string) {
-		for depth, lost := range [levelsMax]uint64{2*leafBlocks - 2, 2*leafBlocks - 2, 2*leafBlocks - 2, leafBlocks - 2} {
+		all := sealedThin().Blocks
+		for depth, lost := range [levelsMax]uint64{all, all, all, all - leafBlocks} {
 			s := newStraight(t, sealedThin())
 			s.mustWrite(leafBlocks, filled(2))
 			s.owner.lost = map[uint64]bool{s.pathTo(leafBlocks)[depth]: true}
@@ -271,8 +273,8 @@ var mendStories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
-	// An earlier release has deleted snapshot a without waiting, and the head and the table have lost
-	// that. Its block has become another one of the live volume. Then a is deleted again.
+	// An earlier release has deleted snapshot a without waiting, and the head and the table have
+	// lost that. Its block has become another one of the live volume. Then a is deleted again.
 	"MEND_FREEZE": func(t testing.TB) string {
 		s := newStraight(t, thin)
 		s.mustWrite(0, filled(1))

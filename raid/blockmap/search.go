@@ -148,7 +148,8 @@ func (a *allocator) pauseSearch() bool {
 
 // searchable reports whether a page may have blocks that can be allocated (V13, V18).
 func (r *freeSpace) searchable(page int) bool {
-	return page < r.usablePages() && r.pages[page] != 0 && !r.index.skipped[page] && !r.stuck[r.bitmapOf(page)]
+	return page < r.usablePages() && r.pages[page] != 0 && !r.index.skipped[page] && !r.stuck[r.bitmapOf(page)] &&
+		!r.avoided.contains(page)
 }
 
 // visit collects the usable blocks of a page, from a position on.
