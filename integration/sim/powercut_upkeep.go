@@ -28,7 +28,8 @@ func (w *world) durableNs() int64 { return cmp.Or(w.cacheNs, w.shape.usualDurabl
 // allowForCaches restarts the nodes, which then wait for as long as the drives will ignore flushes.
 func (c *lossyCut) allowForCaches() {
 	w := c.w
-	if c.late || !slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool { return v.Pool != nil }) {
+	mapped := func(v *membership.Volume) bool { return v.Pool != nil }
+	if c.late || !slices.ContainsFunc(w.newestState().Volumes, mapped) {
 		return
 	}
 	w.cacheNs = c.windowNs + 10*ms
@@ -117,6 +118,7 @@ func (c *lossyCut) outlastUpkeep() {
 			continue
 		}
 		want := o.blocks()
+		o.checkCounted(want)
 		for range o.moments().all {
 			o.deleteSnapshot()
 		}
@@ -136,6 +138,21 @@ func (c *lossyCut) outlastUpkeep() {
 			}
 		}
 		w.count.hit("salvaged map outlasts its upkeep")
+	}
+}
+
+// checkCounted demands that the owner's figures cover the unreadable blocks. A clone's may be its
+// origin's, and an owner without the map's head or table reports only lost rows.
+func (o *overwriter) checkCounted(blocks [][]byte) {
+	v := o.volume()
+	view := o.w.poolOwner(v)
+	if view == nil || v.Origin != nil || view.Status.Scrub.Left > 0 {
+		return
+	}
+	unreadable := uint64(len(slices.DeleteFunc(slices.Clone(blocks), func(b []byte) bool { return b != nil })))
+	counted := view.Map.Blocks.Space().Unreadable + view.Status.Scrub.Lost*uint64(v.Data.Layout.K)
+	if unreadable > counted {
+		o.w.fail("slot %d: %d blocks are unreadable, and status counts %d", v.Slot, unreadable, counted)
 	}
 }
 
