@@ -140,6 +140,9 @@ func TestAdviceEndsItsProblem(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := &adviceRun{sites: story.build(t), node: "n1"}
+			if s.nodes[s.node] != nil { // for write
+				s.cause("volume default-access open")
+			}
 			for _, r := range story.remedies {
 				s.follow(r)
 			}

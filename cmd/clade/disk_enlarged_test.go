@@ -23,7 +23,7 @@ func TestTheManualUsesAnEnlargedDisk(t *testing.T) {
 			n.san, err = n.cluster.NewHost(aoe.MAC{2, 1, 0, 0, 0, 1})
 			s.check(err)
 			t.Cleanup(n.san.Close)
-			s.expect("n1", "volume create db --slot 1 --size 4MiB --layout 2+1")
+			s.expect("n1", "volume create db --slot 1 --size 4MiB --layout 2+1 --access open")
 			n.change(1, image, 0, len(image), false)
 			s.check(os.WriteFile(s.work+"/temporary", nil, 0o600))
 			s.check(os.Truncate(s.work+"/temporary", 64<<20))
