@@ -4,12 +4,10 @@ import (
 	"bytes"
 	"errors"
 	"io"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"clade/cluster/admin/lowlevel"
+	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 )
 
@@ -17,31 +15,26 @@ import (
 // volume is deleted normally.
 func TestAVolumeInUseIsNotDeleted(t *testing.T) {
 	clients, deleted, gone := "", 0, false
-	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, req *http.Request) {
-		switch req.URL.Path { // the client serves the other routes on top of these
-		case lowlevel.PathStatus, lowlevel.PathSnapshots:
-		case lowlevel.PathRequest:
-			deleted++
-			gone = true
-		default:
-			http.NotFound(w, req)
-			return
-		}
-		if gone {
-			_, _ = io.WriteString(w, `{"leader": 1}`)
-			return
-		}
-		_, _ = io.WriteString(w, `{"leader": 1,
-			"volumes": [{"id": 3, "address": "e7.5", "name": "db", "slot": 5, "clients": [`+clients+`]}]}`)
-	}))
-	defer node.Close()
+	address := fakeNode{
+		status: func() []byte {
+			if gone {
+				return []byte(`{"leader": 1}`)
+			}
+			return []byte(`{"leader": 1,
+				"volumes": [{"id": 3, "address": "e7.5", "name": "db", "slot": 5, "clients": [` + clients + `]}]}`)
+		},
+		execute: func(wire.AdminRequest) error {
+			deleted, gone = deleted+1, true
+			return nil
+		},
+	}.serve(t)
 	run := func(args ...string) (string, error) {
 		gone = false
 		var out bytes.Buffer
 		root := newRootCommand()
 		root.SetOut(&out)
 		root.SetErr(io.Discard)
-		root.SetArgs(append(append([]string{"volume"}, args...), "--api", strings.TrimPrefix(node.URL, "http://")))
+		root.SetArgs(append(append([]string{"volume"}, args...), "--api", address))
 		err := root.Execute()
 		return out.String(), err
 	}

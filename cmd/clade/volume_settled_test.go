@@ -2,14 +2,12 @@ package main
 
 import (
 	"encoding/json"
-	"net/http"
-	"net/http/httptest"
 	"strings"
 	"testing"
 
-	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
+	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
 )
@@ -33,25 +31,23 @@ func TestANodeThatHasJustStartedChoosesNoPoorLayout(t *testing.T) {
 		}
 		asked := 0
 		var made membership.Create
-		mux := http.NewServeMux()
-		mux.HandleFunc(lowlevel.PathStatus, func(w http.ResponseWriter, _ *http.Request) {
-			if asked++; asked == 1 {
-				_ = json.NewEncoder(w).Encode(seen(1))
-			} else {
-				_ = json.NewEncoder(w).Encode(seen(3))
-			}
-		})
-		mux.HandleFunc(lowlevel.PathRequest, func(w http.ResponseWriter, r *http.Request) {
-			var q wire.AdminRequest
-			if err := json.NewDecoder(r.Body).Decode(&q); err != nil || json.Unmarshal(q.Body, &made) != nil {
-				t.Errorf("asked for %+v: %v", q, err)
-			}
-			http.Error(w, `{"err": "enough"}`, http.StatusConflict)
-		})
-		srv := httptest.NewServer(mux)
-		t.Cleanup(srv.Close)
-		out, _ := execute("volume", "create", "--size", "4MiB", "--slot", "1",
-			"--api", strings.TrimPrefix(srv.URL, "http://"))
+		address := fakeNode{
+			status: func() []byte {
+				up := 3
+				if asked++; asked == 1 {
+					up = 1
+				}
+				raw, _ := json.Marshal(seen(up)) // a plain struct
+				return raw
+			},
+			execute: func(q wire.AdminRequest) error {
+				if err := json.Unmarshal(q.Body, &made); err != nil {
+					t.Errorf("asked for %+v: %v", q, err)
+				}
+				return refusal.New("", "enough")
+			},
+		}.serve(t)
+		out, _ := execute("volume", "create", "--size", "4MiB", "--slot", "1", "--api", address)
 		refused := made.Layout.K == 0 && strings.Contains(out, "default layout 2+1 needs 3 nodes")
 		if refused != (lateMs > 0) || (!refused && (made.Layout.K != 2 || made.Layout.M != 1)) {
 			t.Errorf("others away for %d ms: layout %+v\n%s", lateMs, made.Layout, out)
