@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 
 	"clade/cluster/core/report"
 	"clade/raid"
@@ -300,13 +301,14 @@ func (m *Machine) Failures() (problems, notices []report.Problem) {
 	}
 	for _, c := range slices.Compact(slices.Sorted(slices.Values(append([]Channel{Command}, m.now.Channels...)))) {
 		d := m.delivery(c)
-		kind, address := c.Split()
+		_, address := c.Split()
 		if d.Failure == "" {
 			continue
 		}
 		p := report.Problem{Key: failureKey(c), Alerting: report.Alerting{PatienceNs: slowAfterNs},
-			What: fmt.Sprintf("alerts cannot be delivered by %s (%d waiting), %s", kind, d.Pending, d.Failure),
-			Do:   "they are retried. Repair the receiver, or correct it with clade alert set; then: clade alert test"}
+			What: fmt.Sprintf("alerts cannot be delivered by %s (%d waiting), %s",
+				strings.Replace(string(c), ":", " to ", 1), d.Pending, d.Failure),
+			Do: "they are retried. Repair the receiver, or correct it with clade alert set; then: clade alert test"}
 		if address != "" {
 			p.Kind, p.Of = "recipients get no alerts by mail", address
 		}

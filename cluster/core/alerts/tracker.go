@@ -208,7 +208,7 @@ func (t *tracker) worsened(a *Alert) bool {
 		switch {
 		case a.about(x) && x.due() && x.rank > a.Ranks[x.object]:
 			return true
-		case a.follows(x) && x.due() && !slices.Contains(a.Urgent, x.Key):
+		case a.follows(x) && x.Urgent && x.due() && !slices.Contains(a.Urgent, x.Key):
 			return true
 		}
 	}

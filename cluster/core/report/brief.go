@@ -10,6 +10,9 @@ import (
 // and for the advice.
 const headlineBytes, riskBytes = 85, 55
 
+// chainAfterBytes is the shortest text before a colon that can stand alone: "no quorum" cannot.
+const chainAfterBytes = 35
+
 // Headline says in a few words what has happened.
 func (p *Problem) Headline() string { return cmp.Or(p.headline, firstClauses(p.What, headlineBytes)) }
 
@@ -35,12 +38,10 @@ func (p *Problem) risking(risk string) *Problem {
 	return p
 }
 
-// firstClauses returns the whole clauses of a text that fit into a limit, but at least one.
+// firstClauses returns the whole clauses of a text that fit into a limit, but at least one. A second
+// colon marks a chain of errors, which is left out from the first colon on.
 func firstClauses(text string, limit int) string {
-	if len(text) <= limit {
-		return text
-	}
-	end, depth := 0, 0
+	end, depth, colon := 0, 0, 0
 	for i := 0; i+1 < len(text) && (end == 0 || i <= limit); i++ {
 		rest := text[i:]
 		switch {
@@ -49,9 +50,16 @@ func firstClauses(text string, limit int) string {
 		case text[i] == ')':
 			depth--
 		case depth > 0:
-		case strings.HasPrefix(rest, ", so "), rest[1] == ' ' && strings.IndexByte(":;.", rest[0]) >= 0:
+		case strings.HasPrefix(rest, ": ") && colon >= chainAfterBytes:
+			return text[:colon]
+		case strings.HasPrefix(rest, ": "):
+			end, colon = i, i
+		case strings.HasPrefix(rest, ", so "), strings.HasPrefix(rest, "; "), strings.HasPrefix(rest, ". "):
 			end = i
 		}
+	}
+	if len(text) <= limit {
+		return text
 	}
 	return text[:cmp.Or(end, len(text))]
 }

@@ -198,7 +198,7 @@ func (s *Status) poolProblems() {
 				"minutes; what was written is safe",
 				v.Address, v.Name).urgent().among("volumes are out of space", v.Address)
 		case r.Percent >= spaceUrgentPercent:
-			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().
+			s.add(key+"90", do, "%s%s", left, r.relief()).urgent().risking("writes will soon fail").
 				among("volumes have used 90 % of their space", v.Address)
 		case r.Percent >= spaceWarnPercent:
 			much = append(much, Problem{Key: key + "75", Do: do, What: left, Of: v.Address})

@@ -101,6 +101,7 @@ func (w *View) linkHoldNotices(out *Status) {
 		left := waitText(hold.LeftNs)
 		say(nodeKey(x)+"-link-hold", do, "a SAN link of node %s %s. The node gets no volumes back, except in a "+
 			"failover, until the link has worked for another %s", x.Name, failed, left).
+			risking("it gets no volumes meanwhile").
 			among("nodes get no volumes back yet, except in a failover, because their SAN links have failed",
 				fmt.Sprintf("%s (%s, %s left)", x.Name, count(uint64(hold.Failures), "failure"), left)).Flapping = true
 	}

@@ -54,7 +54,7 @@ func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 			s.interfaceProblem(x, p)
 		case !path.Carrier:
 			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name,
-				p).
+				p).risking("hosts have one path less").
 				among(fmt.Sprintf("nodes have no carrier on SAN path %d", p), x.Name).deadPath = true
 		case !path.MTUOK:
 			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p),
