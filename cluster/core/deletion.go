@@ -141,7 +141,7 @@ func trashStep(n *Node) {
 		c := &membership.Delete{Vol: v.ID(), Mode: membership.DeleteExpired}
 		passed := t != nil && clock.Passed(t.SinceMs, t.Seconds*1000)
 		if t != nil && clock.NowMs != 0 && t.SinceMs > clock.NowMs {
-			// The clocks were wrong then, or are now. Either way, the leader can wait out the period.
+			// The clocks were wrong then, or are now. Waiting out the period suits both.
 			id := datedDeletion{v.ID(), t.SinceMs}
 			sinceNs := cmp.Or(seenNs[id], n.now)
 			n.leader.earlyTrashNs[id], passed = sinceNs, n.now-sinceNs > t.Seconds*second

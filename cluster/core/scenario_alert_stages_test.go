@@ -210,9 +210,17 @@ func TestAlertsFollowTheSpaceOfAVolume(t *testing.T) {
 			}
 		}
 	}
+	overfill := func(a *alertLab) {
+		for ; !l.space().Full; a.air = nil {
+			for range 64 {
+				l.transmit(nil, host.write(1, 8*blocks, 1)) // the last ones get no answer
+				l.pass(2 * ms)
+				blocks++
+			}
+		}
+	}
 	newAlertLab(l).walk(fmt.Sprintf("volume-%d-room", vol), []alertStage{{"has used 8", fillTo(80)},
-		{"has used 9", fillTo(93)}, {"has used 8", deleteSmall},
-		{"out of space", func(*alertLab) { host.fillUntilFull(1, blocks) }}, {"", deleteLarge}})
+		{"has used 9", fillTo(93)}, {"has used 8", deleteSmall}, {"out of space", overfill}, {"", deleteLarge}})
 }
 
 func TestADiskIsNotResolvedByTheLossOfItsNode(t *testing.T) {

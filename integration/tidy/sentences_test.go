@@ -22,6 +22,7 @@ var textReaders = map[string]string{
 	"cluster/local/config/wrongtype.go":   "errors of the TOML library",
 	"cluster/backup/bucket_errors.go":     "errors of S3 servers",
 	"cluster/csi/luks.go":                 "the output of cryptsetup",
+	"cluster/core/report/brief.go":        "shortens a text at its punctuation, for an alert",
 	"cluster/refusal/failure.go":          "shortens an error for printing",
 	"cmd/clade/internal/cli/run.go":       "errors of cobra; prints an error's advice apart",
 	"cmd/clade/internal/ctl/client.go":    "prints an error's advice apart",

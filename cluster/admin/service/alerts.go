@@ -108,8 +108,9 @@ func (s *Alerts) mute(ctx context.Context, seconds int64) (*api.Alerts, error) {
 	if err != nil {
 		return nil, err
 	}
-	if seconds < 0 || seconds > int64(alerts.MaxMute.Seconds()) {
-		return nil, invalid("alerts can be muted for at most %s", timetext.Duration(alerts.MaxMute))
+	if seconds < 0 || seconds > alerts.MaxMuteMs/1000 {
+		longest := time.Duration(alerts.MaxMuteMs) * time.Millisecond
+		return nil, invalid("alerts can be muted for at most %s", timetext.Duration(longest))
 	}
 	if !state.Has(membership.CapAlertMute) { // nodes of the previous release would keep sending
 		return nil, fail(api.CodeNeedsUpgrade, "upgrade all nodes, then: clade upgrade finish",

@@ -5,7 +5,6 @@ import (
 	"math/rand/v2"
 	"slices"
 	"testing"
-	"time"
 
 	"clade/cluster/core/report"
 	"clade/integration/need"
@@ -219,7 +218,7 @@ func TestAMuteDropsWhatPassesAndSendsWhatLasts(t *testing.T) {
 	w := newWorld(t, 3, Webhook, Heartbeat)
 	w.problems = []report.Problem{{Key: "disk-2"}}
 	w.expect(minute, "begin disk-2")
-	w.nodes[2].machine.Mute(20 * time.Minute)
+	w.nodes[2].machine.Mute(20 * minute / msNs)
 	w.run(second)
 	w.problems = []report.Problem{missingDisk}
 	for _, cut := range []bool{true, false} { // the work on the switch
@@ -237,7 +236,7 @@ func TestAMuteDropsWhatPassesAndSendsWhatLasts(t *testing.T) {
 		t.Errorf("the status still says %q", w.failures())
 	}
 
-	w.nodes[1].machine.Mute(MaxMute)
+	w.nodes[1].machine.Mute(MaxMuteMs)
 	w.problems = nil
 	w.expect(minute)
 	w.nodes[2].machine.Mute(0)

@@ -1,13 +1,9 @@
 package alerts
 
-import (
-	"time"
+import "clade/cluster/core/report"
 
-	"clade/cluster/core/report"
-)
-
-// MaxMute limits a mute, so that a forgotten one cannot hide failures for long.
-const MaxMute = 7 * 24 * time.Hour
+// MaxMuteMs limits a mute, so that a forgotten one cannot hide failures for long.
+const MaxMuteMs = 7 * dayMs
 
 // Mute is a time in which no alerts are raised or sent. It is part of the book, and not of the
 // cluster metadata, so that an operator can set it without a quorum.
@@ -17,11 +13,11 @@ type Mute struct {
 }
 
 // Mute silences alerts for a time from now. 0 ends a mute. The machine must have had a step.
-func (m *Machine) Mute(length time.Duration) {
+func (m *Machine) Mute(lengthMs int64) {
 	wallMs := m.now.WallMs
 	m.book.Mute = Mute{Version: max(m.book.Mute.Version+1, wallMs)}
-	if length > 0 {
-		m.book.Mute.UntilMs = wallMs + length.Milliseconds()
+	if lengthMs > 0 {
+		m.book.Mute.UntilMs = wallMs + lengthMs
 	}
 	m.changes++
 }
@@ -33,7 +29,7 @@ func (m *Machine) MutedUntilMs() int64 {
 	}
 	// An end that is too far away was set while the clocks were wrong.
 	leftMs := m.book.Mute.UntilMs - m.now.WallMs
-	if leftMs <= 0 || leftMs > (MaxMute+time.Minute).Milliseconds() {
+	if leftMs <= 0 || leftMs > MaxMuteMs+minute/msNs {
 		return 0
 	}
 	return m.book.Mute.UntilMs

@@ -38,8 +38,8 @@ func (p *Problem) risking(risk string) *Problem {
 	return p
 }
 
-// firstClauses returns the whole clauses of a text that fit into a limit, but at least one. A second
-// colon marks a chain of errors, which is left out from the first colon on.
+// firstClauses returns the whole clauses of a text that fit into a limit, but at least one.
+// A second colon marks a chain of errors, which is left out from the first colon on.
 func firstClauses(text string, limit int) string {
 	end, depth, colon := 0, 0, 0
 	for i := 0; i+1 < len(text) && (end == 0 || i <= limit); i++ {
@@ -54,7 +54,7 @@ func firstClauses(text string, limit int) string {
 			return text[:colon]
 		case strings.HasPrefix(rest, ": "):
 			end, colon = i, i
-		case strings.HasPrefix(rest, ", so "), strings.HasPrefix(rest, "; "), strings.HasPrefix(rest, ". "):
+		case strings.HasPrefix(rest, "; "), strings.HasPrefix(rest, ". "):
 			end = i
 		}
 	}

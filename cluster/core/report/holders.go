@@ -176,7 +176,7 @@ func (s *Status) largestAdvice(class membership.DiskClass) string {
 	if largest == nil || len(s.Volumes) == 1 {
 		return ""
 	}
-	return fmt.Sprintf(". The largest volume is %s, with %s", largest.Title(), humanize.IBytes(largest.AllocatedBytes))
+	return fmt.Sprintf(". The largest volume is %s, with %s", largest.Name, humanize.IBytes(largest.AllocatedBytes))
 }
 
 // holderAdvice names the largest holders that an operator can release, or returns "".

@@ -136,7 +136,7 @@ func TestAdviceNamesWhatWouldFreeSpace(t *testing.T) {
 			Holders: []Holder{{Volume: "e7.1", Snapshots: 1, Bytes: bytes, Do: "delete the snapshot"}}}
 		do := s.largestAdvice("") + c.holderAdvice()
 		advised := strings.Contains(do, "delete the snapshot")
-		if !strings.Contains(do, "(logs), with 7.0 GiB") || advised != helps || c.holdsLittle("e7.1") == helps {
+		if !strings.Contains(do, "is logs, with 7.0 GiB") || advised != helps || c.holdsLittle("e7.1") == helps {
 			t.Errorf("a snapshot of %d bytes: %s", bytes, do)
 		}
 	}

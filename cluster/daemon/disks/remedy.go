@@ -84,8 +84,9 @@ func failure(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
 		return &diskpolicy.Trouble{Err: err, Do: remedy(d, err), Soon: true}
 	}
 	return &diskpolicy.Trouble{Err: err, Cut: true,
-		Do: fmt.Sprintf("check the disk and its cable, or replace it: clade disk replace %d PATH; the node retries the disk "+
-			"automatically; if it has another name now (see lsblk): clade disk attach %d PATH", d.ID, d.ID)}
+		Do: fmt.Sprintf("check the disk and its cable, or replace it: clade disk replace %d PATH; "+
+			"the node retries the disk automatically; "+
+			"if it has another name now (see lsblk): clade disk attach %d PATH", d.ID, d.ID)}
 }
 
 // rootCause returns the end of a chain of errors. The node's log has the whole chain.

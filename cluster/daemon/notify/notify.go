@@ -28,7 +28,7 @@ const (
 	stepEvery = time.Second
 	// sendTimeout limits one attempt to call a webhook, or to connect to a mail server.
 	sendTimeout = 20 * time.Second
-	// mailTimeout lets a server scan a mail before it confirms; giving up earlier would send copies.
+	// mailTimeout lets a server scan a mail before it confirms; an earlier retry would be a copy.
 	// It is shorter than the time after which another node takes over.
 	mailTimeout = 80 * time.Second
 )

@@ -154,7 +154,7 @@ func (n *Notifier) Mute(ctx context.Context, length time.Duration) error {
 	}
 	n.exchangeWithAll(ctx) // the new mute must supersede one that only another node knows
 	n.mu.Lock()
-	n.machine.Mute(length)
+	n.machine.Mute(length.Milliseconds())
 	n.mu.Unlock()
 	n.exchangeWithAll(ctx)
 	return nil
