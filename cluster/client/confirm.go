@@ -2,6 +2,7 @@ package client
 
 import (
 	"context"
+	"maps"
 	"net/http"
 	"strings"
 	"sync"
@@ -28,7 +29,7 @@ func Confirm(ctx context.Context) {
 	if p, ok := ctx.Value(plansKey{}).(*plans); ok {
 		p.mu.Lock()
 		defer p.mu.Unlock()
-		p.confirmed, p.shown = p.shown, map[string]string{}
+		p.confirmed = maps.Clone(p.shown)
 	}
 }
 
@@ -72,7 +73,7 @@ func doPlanned(c *http.Client, req *http.Request) (*http.Response, error) {
 	x.plans.mu.Lock()
 	defer x.plans.mu.Unlock()
 	if digest := resp.Header.Get(api.HeaderPlan); digest != "" {
-		x.plans.shown[x.path] = digest
+		x.plans.shown[x.path] += digest + "." // one question may cover several changes to a path
 	} else {
 		delete(x.plans.confirmed, x.path) // the change is made
 	}

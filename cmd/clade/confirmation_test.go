@@ -62,9 +62,9 @@ func TestAdviceKnowsOfTheTrash(t *testing.T) {
 		"volume delete copy --yes"} {
 		n.ok(nil, command)
 	}
-	n.fails(nil, "snapshot delete db@monday --yes", 4, "clade volume delete --purge trash-2-copy")
-	n.fails(nil, "host remove web --dry-run", 4, "in the trash")
-	n.fails(nil, "host remove web", 4, "clade volume detach trash-2-copy web")
+	n.fails(nil, "snapshot delete db@monday --yes", 8, "clade volume delete --purge trash-2-copy")
+	n.fails(nil, "host remove web --dry-run", 8, "in the trash")
+	n.fails(nil, "host remove web", 8, "clade volume detach trash-2-copy web")
 	n.ok(nil, "volume detach trash-2-copy web")
 	n.ok(nil, "host remove web")
 }

@@ -66,12 +66,13 @@ func (p *Plan) Digest(result *api.Result) string {
 }
 
 // Check returns an error if the result of the dry run has an effect that a digest does not cover.
+// Several digests may be joined with dots.
 func (p *Plan) Check(result *api.Result, digest string) error {
 	confirmed := map[string]int{}
 	for part := range strings.SplitSeq(digest, ".") {
 		hash, text, _ := strings.Cut(part, "-")
 		if count, err := strconv.Atoi(text); err == nil {
-			confirmed[hash] = count
+			confirmed[hash] = max(count, confirmed[hash])
 		}
 	}
 	unconfirmed := slices.DeleteFunc(sentencesOf(result), func(sentence string) bool {
