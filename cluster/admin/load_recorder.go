@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"encoding/json"
 	"time"
 
 	"clade/cluster/admin/history"
@@ -39,6 +40,42 @@ func (s *Server) recordHistory(ctx context.Context) {
 		s.history.SetInventory(inventory)
 		if trends, err := s.history.Trends(time.Now(), inventory.Space); err == nil {
 			filling.update(trends, s.node.SetClusterNotice)
+		}
+	}
+}
+
+// fillHistory copies missing records from other nodes after the start, and after each gap.
+func (s *Server) fillHistory(ctx context.Context) {
+	// The pause after a gap lets the other nodes store the minute in which it has ended.
+	for due := true; poll.Sleep(ctx, history.SampleEvery); due = s.history.TakeGap() || due {
+		if due && s.node.Ready(ctx) == nil {
+			s.fillFromPeers(ctx)
+			due = false
+		}
+	}
+}
+
+func (s *Server) fillFromPeers(ctx context.Context) {
+	const enough = 2 // nodes: the first may have been down too
+	outline, err := s.work.Status.Outline(ctx)
+	if err != nil {
+		return
+	}
+	answered := 0
+	for _, n := range outline.Nodes {
+		if n.ID == s.node.Identity().Node || n.State != "up" || answered == enough {
+			continue
+		}
+		err := s.history.Fill(ctx, time.Now(), func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
+			poll.Sleep(ctx, 20*time.Millisecond) // a new node copies a whole year
+			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
+			defer cancel()
+			return s.node.AskPeer(ctx, n.ID, q)
+		})
+		if err == nil {
+			answered++
+		} else {
+			s.log.Debug("cannot copy the history of another node", "node", n.Name, "err", err)
 		}
 	}
 }

@@ -72,7 +72,9 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		manager.Backups.Agents = s.agents
 		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
 		s.open(ctx)
+		r.AnswerPeers(s.history.Answer)
 		s.wg.Go(func() { s.recordHistory(ctx) })
+		s.wg.Go(func() { s.fillHistory(ctx) })
 		s.wg.Go(func() { s.agents.watch(ctx) })
 		s.wg.Go(func() { s.mounted.watch(ctx) })
 		return s, nil

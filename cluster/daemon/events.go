@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"clade/cluster/api"
@@ -26,6 +27,8 @@ type recorder struct {
 	changes events.Changes
 	booted  bool                    // the node has caught up with the Raft log once
 	last    map[eventObject]repeats // see repeatAfter
+
+	history atomic.Pointer[Answerer] // see AnswerPeers
 }
 
 type eventObject struct {
@@ -59,6 +62,17 @@ func newRecorder(r *Runtime) *recorder {
 // Events returns the cluster's events.
 func (r *Runtime) Events() *eventlog.Log { return r.events.Log }
 
+// Answerer answers the requests of other nodes that it knows, and returns false for the others.
+type Answerer func(json.RawMessage) (reply json.RawMessage, known bool, _ error)
+
+// AnswerPeers lets the keeper of the node's history answer AskPeer.
+func (r *Runtime) AnswerPeers(answer Answerer) { r.events.history.Store(&answer) }
+
+// AskPeer sends a request to another node, outside the core loop.
+func (r *Runtime) AskPeer(ctx context.Context, to raid.NodeID, q json.RawMessage) (json.RawMessage, error) {
+	return r.mesh.Ask(ctx, to, q)
+}
+
 // answerPeer answers mesh.Mesh.Ask.
 func (x *recorder) answerPeer(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
 	if reply, isExchange, err := x.Answer(ctx, q); isExchange {
@@ -66,6 +80,11 @@ func (x *recorder) answerPeer(ctx context.Context, q json.RawMessage) (json.RawM
 	}
 	if reply, isAlerts, err := x.r.looks.notifier.Answer(ctx, q); isAlerts {
 		return reply, err
+	}
+	if answer := x.history.Load(); answer != nil {
+		if reply, isHistory, err := (*answer)(q); isHistory {
+			return reply, err
+		}
 	}
 	return disks.AnswerPeer(ctx, x.r.disks, q)
 }

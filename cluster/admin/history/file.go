@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"iter"
 	"os"
 	"runtime/debug"
 	"strings"
@@ -68,8 +69,9 @@ func (f *file) use(writes bool, work func(*bolt.Tx) error) (err error) {
 	} else if err == nil {
 		err = f.db.View(work)
 	}
-	// An error of the system, such as a full disk, says nothing about the contents.
-	if _, ofSystem := errors.AsType[syscall.Errno](err); err == nil || ofSystem {
+	// An error of the system, such as a full disk or a lock, says nothing about the contents.
+	_, ofSystem := errors.AsType[syscall.Errno](err)
+	if err == nil || ofSystem || errors.Is(err, bolterrors.ErrTimeout) {
 		return err
 	}
 	if f.db == nil || errors.Is(err, bolterrors.ErrMaxSizeReached) || errors.Is(err, bolterrors.ErrIncompatibleValue) {
@@ -137,21 +139,29 @@ func (f *file) close() (err error) {
 	return err
 }
 
-// each visits the intact records of a tier that start from fromS and before untilS.
-func (t tier) each(tx *bolt.Tx, fromS, untilS int64, visit func(*record)) {
-	b := tx.Bucket([]byte(t.name))
-	if b == nil {
-		return
-	}
-	c := b.Cursor()
-	for k, v := c.Seek(key(fromS)); k != nil; k, v = c.Next() {
-		switch r := decode(v, numberOf(k), t.stepS); {
-		case r == nil || r.startS < fromS: // a damaged key misleads the search
-		case r.startS >= untilS:
+// records yields the intact records of a tier that start from fromS and before untilS.
+func (t tier) records(tx *bolt.Tx, fromS, untilS int64) iter.Seq[*record] {
+	return func(yield func(*record) bool) {
+		b := tx.Bucket([]byte(t.name))
+		if b == nil {
 			return
-		default:
-			visit(r)
 		}
+		c := b.Cursor()
+		for k, v := c.Seek(key(fromS)); k != nil; k, v = c.Next() {
+			r := decode(v, numberOf(k), t.stepS)
+			if r == nil || r.startS < fromS { // a damaged key misleads the search
+				continue
+			}
+			if r.startS >= untilS || !yield(r) {
+				return
+			}
+		}
+	}
+}
+
+func (t tier) each(tx *bolt.Tx, fromS, untilS int64, visit func(*record)) {
+	for r := range t.records(tx, fromS, untilS) {
+		visit(r)
 	}
 }
 
@@ -165,41 +175,48 @@ func (t tier) reaches(tx *bolt.Tx, sinceS int64) bool {
 	return numberOf(oldest) <= sinceS
 }
 
-// put stores a record in tiers[level]. If its predecessor belongs to an earlier interval of the
-// next tier, that interval is complete, and is consolidated.
-func put(tx *bolt.Tx, level int, startS int64, sum *totals) error {
-	t := tiers[level]
+// insert stores a record, and drops one if there are too many.
+func (t tier) insert(tx *bolt.Tx, startS int64, encoded []byte, nowS int64) error {
 	b, err := tx.CreateBucketIfNotExists([]byte(t.name))
 	if err != nil {
 		return err
 	}
 	b.FillPercent = 1 // records are appended
-	count := b.Sequence()
-	if b.Get(key(startS)) == nil {
-		count++
-	}
-	if err := b.Put(key(startS), sum.encode(startS)); err != nil {
+	isNew := b.Get(key(startS)) == nil
+	if err := b.Put(key(startS), encoded); err != nil || !isNew {
 		return err
 	}
+	if b.Sequence() < t.kept {
+		return b.SetSequence(b.Sequence() + 1)
+	}
+	// Records from the future, which a wrong clock has left, expire first.
 	c := b.Cursor()
+	if newest, _ := c.Last(); numberOf(newest) <= nowS {
+		c.First()
+	}
+	return c.Delete()
+}
+
+// put stores a record in tiers[level]. If its predecessor belongs to an earlier interval of the
+// next tier, that interval is complete, and is consolidated.
+func put(tx *bolt.Tx, level int, startS int64, sum *totals, nowS int64) error {
+	t := tiers[level]
+	if err := t.insert(tx, startS, sum.encode(startS), nowS); err != nil || level+1 == len(tiers) {
+		return err
+	}
+	c, next := tx.Bucket([]byte(t.name)).Cursor(), tiers[level+1]
 	c.Seek(key(startS))
-	if previous, _ := c.Prev(); previous != nil && level+1 < len(tiers) {
-		next := tiers[level+1]
-		if fromS := next.floor(numberOf(previous)); fromS != next.floor(startS) {
-			whole := newTotals()
-			if t.each(tx, fromS, fromS+next.stepS, whole.add); whole.Seconds > 0 {
-				err = put(tx, level+1, fromS, whole)
-			}
-		}
+	previous, _ := c.Prev()
+	if previous == nil || next.floor(numberOf(previous)) == next.floor(startS) {
+		return nil
 	}
-	if count > t.kept {
-		// Records from the future, which a wrong clock has left, expire first.
-		if newest, _ := c.Last(); numberOf(newest) <= startS {
-			c.First()
-		}
-		err, count = errors.Join(err, c.Delete()), count-1
+	fromS, whole, storedSeconds := next.floor(numberOf(previous)), newTotals(), 0.0
+	t.each(tx, fromS, fromS+next.stepS, whole.add)
+	next.each(tx, fromS, fromS+1, func(r *record) { storedSeconds = r.Seconds })
+	if whole.Seconds <= storedSeconds { // another node has supplied it
+		return nil
 	}
-	return errors.Join(err, b.SetSequence(count))
+	return put(tx, level+1, fromS, whole, nowS)
 }
 
 // putNames stores the names of the busy volumes. If there are too many, those of the oldest

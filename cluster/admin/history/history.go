@@ -34,6 +34,9 @@ type History struct {
 	// The current minute is in memory, so a power cut loses no more than that.
 	minuteS int64
 	minute  *totals
+
+	storedS  int64 // the last minute that was stored
+	gapEnded bool  // see TakeGap
 }
 
 // New returns the history in a file, which is created or opened when it is first needed.
@@ -86,6 +89,8 @@ func (h *History) store() error {
 	if h.minute = newTotals(); minute.Seconds == 0 {
 		return nil
 	}
+	h.gapEnded = h.gapEnded || h.storedS != h.minuteS-minuteS || !tiers[0].isComplete(minute.Seconds)
+	h.storedS = h.minuteS
 	return h.file.use(true, func(tx *bolt.Tx) error {
 		whole := minute
 		tiers[0].each(tx, h.minuteS, h.minuteS+1, func(beforeRestart *record) {
@@ -93,7 +98,7 @@ func (h *History) store() error {
 			whole.add(beforeRestart)
 			whole.add(decode(minute.encode(0), 0, 0))
 		})
-		return errors.Join(put(tx, 0, h.minuteS, whole), putNames(tx, minute.volumes, h.names))
+		return errors.Join(put(tx, 0, h.minuteS, whole, h.minuteS), putNames(tx, minute.volumes, h.names))
 	})
 }
 
@@ -101,5 +106,7 @@ func (h *History) store() error {
 func (h *History) Close() error {
 	h.mu.Lock()
 	defer h.mu.Unlock()
-	return errors.Join(h.store(), h.file.close())
+	err := errors.Join(h.store(), h.file.close())
+	h.file.path = "" // a late request must not open the file again
+	return err
 }

@@ -1,7 +1,9 @@
 package history
 
 import (
+	"context"
 	"encoding/binary"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"math"
@@ -24,6 +26,7 @@ type world struct {
 	t     testing.TB
 	now   time.Time
 	nodes [2]wire.Load
+	path  string
 }
 
 func newWorld(t testing.TB) *world {
@@ -36,7 +39,7 @@ func newWorld(t testing.TB) *world {
 }
 
 func (w *world) open(path string) {
-	w.History = New(path)
+	w.History, w.path = New(path), path
 	w.file.noSync = true
 }
 
@@ -44,7 +47,7 @@ func (w *world) open(path string) {
 func (w *world) powerCut(down time.Duration) {
 	w.file.close()
 	w.now = w.now.Add(down)
-	w.open(w.file.path)
+	w.open(w.path)
 	w.restartNode(0)
 	w.restartNode(1)
 }
@@ -124,7 +127,7 @@ func TestARestartWithinAMinuteKeepsBothParts(t *testing.T) {
 	w := newWorld(t)
 	w.run(20*time.Second, 0, 100)
 	w.Close()
-	w.open(w.file.path)
+	w.open(w.path)
 	w.run(50*time.Second, 0, 100)
 	if top := w.top(w.last(time.Hour)); top.RecordedSeconds != 50 || !near(top.Volumes[0].WriteIOPS, 100) {
 		t.Errorf("%+v", top)
@@ -182,7 +185,7 @@ func TestDamageCostsOnlyTheHistory(t *testing.T) {
 	w := newWorld(t)
 	w.run(2*time.Hour, 0, 100)
 	w.Close()
-	intact, err := os.ReadFile(w.file.path)
+	intact, err := os.ReadFile(w.path)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -200,10 +203,10 @@ func TestDamageCostsOnlyTheHistory(t *testing.T) {
 			}
 		}
 		w.file.close()
-		if err := errors.Join(os.RemoveAll(w.file.path), os.WriteFile(w.file.path, damaged, 0o600)); err != nil {
+		if err := errors.Join(os.RemoveAll(w.path), os.WriteFile(w.path, damaged, 0o600)); err != nil {
 			t.Fatal(err)
 		}
-		w.open(w.file.path)
+		w.open(w.path)
 		w.Top(w.last(1000 * time.Hour))
 		w.run(3*time.Minute, 0, 50)
 		if err := w.run(2*time.Minute, 0, 50); err != nil {
@@ -269,7 +272,7 @@ func TestAYearOfTheLargestClusterStaysBelow200MiB(t *testing.T) {
 	t.Parallel()
 	w, largest := newWorld(t), int64(0)
 	w.fill(4096, 512, func() {
-		if info, err := os.Stat(w.file.path); err == nil {
+		if info, err := os.Stat(w.path); err == nil {
 			largest = max(largest, info.Size())
 		}
 	})
@@ -334,5 +337,47 @@ func TestOnlySteadyGrowthPredictsAFullCluster(t *testing.T) {
 		if days := trends[0].FullInDays; (days != nil) != (c.wantDays != 0) || (days != nil && !near(*days, c.wantDays)) {
 			t.Errorf("%s: %+v, want %v days", name, trends[0], c.wantDays)
 		}
+	}
+}
+
+func TestANodeCopiesWhatItHasMissed(t *testing.T) {
+	up, down := newWorld(t), newWorld(t)
+	down.run(90*time.Minute+30*time.Second, 0, 0)
+	up.run(90*time.Minute+30*time.Second, 0, 0)
+	up.run(30*time.Hour, 0, 500)
+	for id := range uint32(4096) { // this minute takes more than one reply
+		up.minute.volumes.add(id+10, Figures{1}, 1)
+	}
+	up.run(2*time.Minute, 0, 0)
+	down.TakeGap()
+	down.powerCut(30 * time.Hour)
+	if down.run(2*time.Minute, 0, 0); !down.TakeGap() {
+		t.Error("the gap is not noticed")
+	}
+	requests := 0
+	fill := func() {
+		err := down.Fill(t.Context(), down.now, func(_ context.Context, q json.RawMessage) (json.RawMessage, error) {
+			reply, _, err := up.Answer(q)
+			if requests++; len(reply) > 60<<10 {
+				t.Errorf("a reply has %d bytes", len(reply))
+			}
+			return reply, err
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+	}
+	fill()
+	for _, period := range []time.Duration{time.Hour, 31 * time.Hour} {
+		got, want := down.top(down.last(period)), up.top(up.last(period))
+		if len(got.Gaps) > 0 || len(got.Volumes) != len(want.Volumes) ||
+			!near(got.Volumes[0].WriteIOPS, want.Volumes[0].WriteIOPS) || !near(got.RecordedSeconds, want.RecordedSeconds) {
+			t.Errorf("%v: gaps %v, %d volumes, %v s", period, got.Gaps, len(got.Volumes), got.RecordedSeconds)
+		}
+	}
+	requests = 0
+	down.run(5*time.Minute, 0, 0)
+	if fill(); down.TakeGap() || requests > 2*len(tiers) {
+		t.Errorf("it asks again, with %d requests", requests)
 	}
 }

@@ -122,6 +122,7 @@ type record struct {
 	Summary
 	startS, endS   int64 // Unix time
 	volumes, disks rows
+	encoded        []byte
 }
 
 // rows has an id and six rates for each volume or disk, sorted by id.
@@ -228,7 +229,8 @@ func decode(b []byte, startS, stepS int64) *record {
 	}
 	summaryEnd := headerBytes + binary.LittleEndian.Uint32(b[4:])
 	volumesEnd := summaryEnd + binary.LittleEndian.Uint32(b[8:])
-	r := &record{startS: startS, endS: startS + stepS, volumes: b[summaryEnd:volumesEnd], disks: b[volumesEnd:]}
+	r := &record{startS: startS, endS: startS + stepS, encoded: b,
+		volumes: b[summaryEnd:volumesEnd], disks: b[volumesEnd:]}
 	if json.Unmarshal(b[headerBytes:summaryEnd], &r.Summary) != nil {
 		return nil
 	}

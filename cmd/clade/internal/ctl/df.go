@@ -77,7 +77,9 @@ what deleting a snapshot would free.`,
 			}
 			out := spaceUsage{s.Capacity, s.Classes, make([]volumeSpace, len(s.Volumes)),
 				newVolumeOffer(cmd.Context(), env.node, s), nil}
-			_ = env.node.get(cmd.Context(), lowlevel.PathTrends, &out.Trends) // df works without a history
+			ctx, cancel := context.WithTimeout(cmd.Context(), requestTimeout)
+			defer cancel()
+			_ = env.node.get(ctx, lowlevel.PathTrends, &out.Trends) // df works without a history
 			for i, v := range byAddress(s.Volumes) {
 				out.Volumes[i] = volumeSpace{v.Address, v.Name, v.Layout, v.Thin,
 					v.SizeBytes, v.AllocatedBytes, v.WrittenBytes, v.DisksBytes, v.Class, nil}

@@ -74,7 +74,7 @@ On a terminal, the table refreshes until you press Ctrl-C. In a pipe, or with --
 is printed once, unless you give --count.
 
 --since shows the busiest volumes and the slowest disks of a past period instead. Each node
-keeps a day by minutes, a month by hours and a year by days, except while it is down.`,
+keeps a day by minutes, a month by hours and a year by days.`,
 		Example: "  clade top\n  clade top --since 12h\n  clade top --since 02:00 --until 04:00 --sort latency",
 		Args:    cli.Args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd, env) },

@@ -66,7 +66,7 @@ func firstRows[T any](all []T, limit int) (rows []T, more string) {
 func printPeriod(w io.Writer, top *lowlevel.Top) {
 	fmt.Fprintf(w, "%s to %s: ", timetext.Local(top.SinceMs), timetext.Local(top.UntilMs))
 	if top.RecordedSeconds == 0 {
-		fmt.Fprintln(w, "this node has no records. If it was down, ask another node.")
+		fmt.Fprintln(w, "this node has no records of that period.")
 		return
 	}
 	fmt.Fprintf(w, "means over the %s that were recorded\n",
