@@ -18,6 +18,7 @@ import (
 	"clade/raid"
 )
 
+var phone = flag.Int("page.phone", 360, "width of the phone's screen")
 var pictures = flag.String("page.pictures", "", "directory for pictures of the page")
 
 // longName is a realistic worst case: long, with spaces and non-Latin scripts, and hard to wrap.
@@ -212,6 +213,7 @@ func working(nowMs int64) *admin.LoadHistory {
 		if i%700 == 400 {
 			slowest = 536870912 // a takeover
 		}
+		h.AllocatedBytes, h.UsableBytes = append(h.AllocatedBytes, 89<<40+uint64(i)<<29), append(h.UsableBytes, 170<<40)
 		h.SlowestNs, h.IOPS = append(h.SlowestNs, slowest), append(h.IOPS, wave*40e3+900)
 	}
 	return h
@@ -229,6 +231,7 @@ func testFits(t *testing.T, b *browser) {
 		{"resync", nil, []string{"", "volumes/e7.1"}},
 		{"large", large, []string{"", "volumes", "volumes/e7.1", "hosts"}},
 		{"broken", broken, []string{"", "volumes/e7.6", "nodes", "disks", "events"}},
+		{"rotting", rotting, []string{"volumes", "disks", "disks/2", "history", "groups", "backups", "alerts", "tokens"}},
 		{"clones", withClones, []string{"volumes", "volumes/e7.1", "volumes/e7.3"}},
 		{"replicated", withReplication, []string{"replication", "volumes/e7.2"}},
 		{"node-down", nodeDown, []string{"", "volumes", "nodes"}},
@@ -236,13 +239,15 @@ func testFits(t *testing.T, b *browser) {
 		b.openAsAdmin(t, serveRecorded(t, shelf.edit, working))
 		for _, page := range shelf.pages {
 			b.visit(t, page)
-			for width, scheme := range map[int]string{360: "dark", 1280: "light"} {
+			for width, scheme := range map[int]string{*phone: "dark", 1280: "light"} {
 				b.resize(t, width, scheme)
 				b.holds(t, fmt.Sprintf("document.documentElement.scrollWidth <= %d", width))
 				picture(t, b, fmt.Sprintf("%s-%s-%d", shelf.name, strings.ReplaceAll(page, "/", "-"), width))
 				if width == 1280 {
 					tablesFit(t, b, shelf.name+"/"+page)
 				}
+				b.holds(t, `[...document.querySelectorAll("td button, td.message")].every((e) =>
+					e.getBoundingClientRect().right <= innerWidth && (!e.closest("#event-log") || e.clientWidth > 250))`)
 			}
 		}
 	}

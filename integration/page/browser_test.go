@@ -31,7 +31,7 @@ type browser struct {
 }
 
 // openBrowser starts Chromium, and skips the test where there is none.
-func openBrowser(t *testing.T) *browser {
+func openBrowser(t testing.TB) *browser {
 	t.Helper()
 	path := need.Program(t, "chromium", "chromium")
 	calls, to := pipe(t)
@@ -67,7 +67,7 @@ func openBrowser(t *testing.T) *browser {
 
 // newTab gives a test a tab of its own. A tab remembers tokens by address, and a later cluster may
 // get the port of an earlier one.
-func (b *browser) newTab(t *testing.T) {
+func (b *browser) newTab(t testing.TB) {
 	t.Helper()
 	var target struct{ TargetID string }
 	var tab struct{ SessionID string }
@@ -89,7 +89,7 @@ func (b *browser) newTab(t *testing.T) {
 	}
 }
 
-func pipe(t *testing.T) (r, w *os.File) {
+func pipe(t testing.TB) (r, w *os.File) {
 	t.Helper()
 	r, w, err := os.Pipe()
 	if err != nil {
@@ -144,7 +144,7 @@ func (b *browser) call(method string, params, out any) error {
 }
 
 // open loads a page.
-func (b *browser) open(t *testing.T, url string) {
+func (b *browser) open(t testing.TB, url string) {
 	t.Helper()
 	var r struct{ ErrorText string }
 	if err := b.call("Page.navigate", map[string]any{"url": url}, &r); err != nil || r.ErrorText != "" {

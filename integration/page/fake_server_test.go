@@ -9,7 +9,6 @@ import (
 	"os"
 	"strconv"
 	"testing"
-	"time"
 
 	"clade/cluster/admin"
 	"clade/cluster/admin/lowlevel"
@@ -21,7 +20,8 @@ import (
 // serveRecorded serves the web UI with a fixed status: testdata/resync.json, modified by edit. That
 // file is the output of `clade status --json` during a resync on three nodes. There is no
 // Content-Security-Policy, so injected code would run.
-func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs int64) *admin.LoadHistory) (url string) {
+func serveRecorded(t testing.TB, edit func(*report.LocalStatus),
+	load func(nowMs int64) *admin.LoadHistory) (url string) {
 	t.Helper()
 	raw, err := os.ReadFile("testdata/resync.json")
 	if err != nil {
@@ -55,7 +55,7 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 		_, _ = w.Write(raw) // Chromium may have left the page
 	})
 	mux.HandleFunc(lowlevel.PathLoad, func(w http.ResponseWriter, req *http.Request) {
-		h := load(time.Now().UnixMilli())
+		h := load(s.NowMs)
 		if !req.URL.Query().Has("volume") {
 			_ = json.NewEncoder(w).Encode(h) // Chromium may have left the page
 			return
@@ -63,6 +63,7 @@ func serveRecorded(t *testing.T, edit func(*report.LocalStatus), load func(nowMs
 		_ = json.NewEncoder(w).Encode(admin.VolumeLoadHistory{AtMs: h.AtMs, ReadIOPS: h.IOPS, WriteIOPS: h.IOPS,
 			ReadBytes: h.ReadBytes, WriteBytes: h.WriteBytes, ReadLatencyNs: h.TypicalNs, WriteLatencyNs: h.SlowNs})
 	})
+	serveHistory(mux, s)
 	mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, _ *http.Request) {
 		list := api.EventList{Events: []api.Event{}, More: true}
 		for i, x := range s.Past {

@@ -46,6 +46,8 @@ func TestWebUI(t *testing.T) {
 		{"text stays text", testTypedTextStaysText}, {"replication states", testReplicationStates},
 		{"thousands of volumes", testThousandsOfVolumes}, {"cluster", testCluster}, {"replication", testReplication},
 		{"backups", testBackups}, {"nvme", testNVMe},
+		{"untouched dialogs", testUntouchedDialogs}, {"confirmations", testConfirmations}, {"selection", testSelection},
+		{"history", testHistory}, {"remedies", testRemedies}, {"sign in", testSignIn},
 	} {
 		t.Run(test.name, func(t *testing.T) {
 			b.newTab(t)

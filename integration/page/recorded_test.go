@@ -32,7 +32,7 @@ func testSearchAndSort(t *testing.T, b *browser) {
 	sortBy("IOPS")
 	b.shows(t, first, "vm-web204")
 
-	for word, rows := range map[string]int{"env=test": 1, "env": 2, "test": 2} {
+	for word, rows := range map[string]int{"ENV=test": 1, "env": 3, "Test2": 1} {
 		b.fill(t, "[type=search]", "env=")
 		b.counts(t, "tbody tr", 0)
 		b.fill(t, "[type=search]", word)
@@ -52,17 +52,20 @@ func testSearchAndSort(t *testing.T, b *browser) {
 	b.shows(t, "#labels", "Labels: env=test")
 }
 
+// manyVolumes replaces the volumes with copies of the first one.
+func manyVolumes(s *report.LocalStatus, count int) {
+	v := s.Volumes[0]
+	v.Resync, s.Volumes = nil, nil
+	for i := range count {
+		v.ID++
+		v.Name, v.Address = fmt.Sprint("vm", i), fmt.Sprintf("e%d.%d", 7+i/255, i%255)
+		s.Volumes = append(s.Volumes, v)
+	}
+}
+
 // testThousandsOfVolumes: the table draws one page, while searching and sorting cover all volumes.
 func testThousandsOfVolumes(t *testing.T, b *browser) {
-	b.open(t, serveRecorded(t, func(s *report.LocalStatus) {
-		v := s.Volumes[0]
-		v.Resync, s.Volumes = nil, nil
-		for i := range 4096 {
-			v.ID++
-			v.Name, v.Address = fmt.Sprint("vm", i), fmt.Sprintf("e%d.%d", 7+i/255, i%255)
-			s.Volumes = append(s.Volumes, v)
-		}
-	}, working))
+	b.open(t, serveRecorded(t, func(s *report.LocalStatus) { manyVolumes(s, 4096) }, working))
 	b.visit(t, "volumes")
 	const first, position = "tbody tr:first-child .name:not(.short)", ".pager .quiet"
 	b.counts(t, "tbody tr", 256)

@@ -89,6 +89,7 @@ func testReplication(t *testing.T, b *browser) {
 	dr.until(t, "prod is a peer", func(s *report.LocalStatus) bool {
 		return slices.ContainsFunc(s.Peers, func(p api.Peer) bool { return p.MBps == 80 && p.CapacityBytes == 256<<20 })
 	})
+	dr.submitUntouched(t)
 
 	prod.enter(t)
 	b.visit(t, "volumes/e7.1")
@@ -100,6 +101,7 @@ func testReplication(t *testing.T, b *browser) {
 	b.begin(t, "#replication", "Settings", "every", "30")
 	b.finish(t)
 	link(prod, "the interval is set", func(r *api.Replication) bool { return r.IntervalSeconds == 30 })
+	prod.submitUntouched(t)
 	b.begin(t, "#replication", "Sync now")
 	b.finish(t)
 	picture(t, b, "real-primary")

@@ -65,6 +65,7 @@ func testSizes(t *testing.T, b *browser) {
 	b.open(t, serveRecorded(t, nil, working))
 	b.shows(t, "#health", "DEGRADED")
 	b.holds(t, `import("./format.js").then((m) => { window.parseSize = m.parseSize; })`)
-	b.holds(t, `window.parseSize && parseSize("100G") === Math.ceil(100e9 / 4096) * 4096`)
+	b.holds(t, `window.parseSize && parseSize("100GB") === Math.ceil(100e9 / 4096) * 4096`)
+	b.holds(t, `parseSize("100G") === 100 * 2 ** 30`)
 	b.holds(t, `parseSize("1 Ti") === 2 ** 40 && parseSize("1.5gib") === 1.5 * 2 ** 30`)
 }

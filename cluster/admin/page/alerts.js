@@ -2,7 +2,8 @@
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
-import { clade, moment } from "./format.js";
+import { clade, moment, parseDuration } from "./format.js";
+import { problemsAbout } from "./problems.js";
 import { action, actionsColumn, badge, card, clipped, none, quiet, table } from "./widgets.js";
 
 /** @type {{status?: Status, alerts?: api.Alerts, error?: string}} */
@@ -39,13 +40,14 @@ export function alertsPage(s) {
     return card("alert-targets", "Alert targets", null, el("p", { class: "quiet empty", role: "status" }, text));
   }
   return [
+    problemsAbout(s, /(^|-)(alerts?|notify)(-|$)/),
     card(
       "alert-targets",
       "Alert targets",
       [
         action("Set webhook", () => setURL("webhook", "An ntfy topic, or a Slack-compatible receiver.")),
         action("Set mail", () => setMail(alerts.mail)),
-        action("Set heartbeat", () => setURL("heartbeat", "It is called every minute while the cluster serves.")),
+        action("Set heartbeat", () => setURL("heartbeat", "It is called regularly while the cluster serves.")),
         alerts.targets.length > 0 && action("Test", test, "primary"),
       ],
       table(
@@ -63,8 +65,11 @@ export function alertsPage(s) {
     ),
     card(
       "open-alerts",
-      ["Open alerts ", quiet("repeated daily")],
-      null,
+      [
+        "Open alerts ",
+        quiet(alerts.muted_until_ms ? `muted until ${moment(alerts.muted_until_ms)}` : "repeated daily"),
+      ],
+      alerts.muted_until_ms ? action("Unmute", unmute) : action("Mute", mute),
       table(
         "open-alerts",
         alerts.open,
@@ -83,7 +88,9 @@ const setURL = (kind, hint) =>
   openDialog({
     title: `Set the ${kind}`,
     verb: "Save",
-    fields: [{ name: "url", label: "URL", placeholder: "https://…", hint: `${hint} The URL is not shown again.` }],
+    fields: [
+      { name: "url", flag: kind, label: "URL", placeholder: "https://…", hint: `${hint} The URL is not shown again.` },
+    ],
     cli: () => clade("alert", "set", `--${kind}`, "URL"),
     run: (i) => change({ [kind]: i.url }),
   });
@@ -94,20 +101,34 @@ const setMail = (mail) =>
     title: "Set up alerts by mail",
     verb: "Save",
     fields: [
-      { name: "to", label: "Recipients, separated by commas", value: mail?.to.join(", ") },
-      { name: "from", label: "Sender", value: mail?.from, optional: true },
-      { name: "server", label: "Mail server", value: mail?.server, placeholder: "mail.example.org:587" },
-      { name: "tls", label: "Encryption", value: mail?.tls ?? "starttls", options: ["starttls", "tls", "none"] },
-      { name: "user", label: "User", value: mail?.user, optional: true },
-      { name: "password", label: "Password", type: "password", optional: true, hint: mail && "Empty: keep it." },
+      { name: "to", flag: "mail-to", label: "Recipients, separated by commas", value: mail?.to.join(", ") },
+      { name: "from", flag: "mail-from", label: "Sender", value: mail?.from, optional: true },
+      { name: "server", flag: "smtp", label: "Mail server", value: mail?.server, placeholder: "mail.example.org:587" },
+      {
+        name: "tls",
+        flag: "smtp-tls",
+        label: "Encryption",
+        value: mail?.tls ?? "starttls",
+        options: ["starttls", "tls", "none"],
+      },
+      { name: "user", flag: "smtp-user", label: "User", value: mail?.user, optional: true },
+      {
+        name: "password",
+        flag: "smtp-password-file",
+        label: "Password",
+        type: "password",
+        optional: true,
+        hint: mail && "Empty: keep it.",
+      },
     ],
     cli: (i) =>
       clade(
         "alert",
         "set",
         ["--mail-to", i.to || "ADDRESS", "--smtp", i.server || "HOST", "--smtp-tls", i.tls],
-        i.from ? ["--mail-from", i.from] : [],
-        i.user ? ["--smtp-user", i.user, "--smtp-password-file", "FILE"] : [],
+        i.from || mail?.from ? ["--mail-from", i.from] : [],
+        i.user || mail?.user ? ["--smtp-user", i.user] : [],
+        i.password ? ["--smtp-password-file", "FILE"] : [],
       ),
     run: (i) =>
       change({
@@ -127,6 +148,24 @@ const remove = (kind) =>
     verb: "Remove",
     cli: () => clade("alert", "set", kind === "mail" ? "--mail-to" : `--${kind}`, "off"),
     run: () => change({ [kind === "mail" ? "mail_to" : kind]: "" }),
+  });
+
+const mute = () =>
+  openDialog({
+    title: "Mute alerts",
+    verb: "Mute",
+    text: "No alerts are sent for this long, for example during maintenance. Problems that remain are sent afterwards.",
+    fields: [{ name: "duration", label: "Duration", value: "2h", hint: "Up to 7d." }],
+    cli: (i) => clade("alert", "mute", i.duration || "DURATION"),
+    run: (i) => change({ mute_seconds: Math.ceil(parseDuration(i.duration)) }),
+  });
+
+const unmute = () =>
+  openDialog({
+    title: "Send alerts again",
+    verb: "Unmute",
+    cli: () => clade("alert", "mute", "off"),
+    run: () => change({ mute_seconds: 0 }),
   });
 
 const test = () =>

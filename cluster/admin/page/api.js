@@ -1,4 +1,5 @@
 // Requests to the node that served this page. The token stays in this browser tab.
+import { checkNode } from "./proof.js";
 
 const storageKey = "clade-token";
 let role = ""; // that the node granted the last request
@@ -15,6 +16,14 @@ export const isAdmin = () => role === "admin" && Boolean(token());
 export const path = (...segments) => `/v1/${segments.map(encodeURIComponent).join("/")}`;
 
 /**
+ * The digests of the dry runs that the open dialog has shown, by the path of their change. The node
+ * refuses a change whose effect is no longer the one in its digest.
+ * @type {Map<string, string>}
+ */
+const plans = new Map();
+export const forgetPlans = () => plans.clear();
+
+/**
  * request returns the decoded answer. An error carries the HTTP status and the API's error code,
  * if the node answered. Query parameters that are false or undefined are left out.
  * @param {string} method
@@ -26,7 +35,12 @@ export async function request(method, to, options = {}) {
   if (method !== "GET") await checkUnchanged(method, to);
   /** @type {Record<string, string>} */
   const headers = method === "GET" ? {} : { "Content-Type": "application/json" };
-  if (token()) headers.Authorization = `Bearer ${token()}`;
+  if (token()) {
+    await checkNode(token());
+    headers.Authorization = `Bearer ${token()}`;
+  }
+  const change = to.replace(/(\/growth)?\/dry-run$/, "");
+  if (method !== "GET" && plans.has(change)) headers["Clade-Confirm"] = plans.get(change);
   const given = Object.entries(query).filter(([, v]) => v !== false && v !== undefined);
   const search = String(new URLSearchParams(given.map(([name, v]) => [name, String(v)])));
   const failed = (/** @type {string} */ why) =>
@@ -47,6 +61,7 @@ export async function request(method, to, options = {}) {
   }
   if (!answer) throw failed("The node's answer was incomplete.");
   role = response.headers.get("Clade-Role") ?? role;
+  if (response.headers.has("Clade-Plan")) plans.set(change, response.headers.get("Clade-Plan"));
   return answer;
 }
 
@@ -57,7 +72,10 @@ let seen = [];
 
 /** @param {Status} status */
 export const noteDrawn = (status) => (drawn = status.volumes ?? []);
-export const noteDialog = () => (seen = drawn);
+export function noteDialog() {
+  seen = drawn;
+  forgetPlans();
+}
 
 /**
  * checkUnchanged refuses to change a volume that the user has chosen by an outdated name, or to delete
@@ -75,6 +93,7 @@ async function checkUnchanged(method, to) {
   /** @type {Status} */
   const status = await request("GET", "/v1/status", { query: { volume: `id:${id}` } });
   const now = status.volumes?.find((v) => v.id === id) ?? was; // the change itself reports a deletion
+  if (now.trash && !was.trash) return; // likewise
   const advice = "Close this dialog, and choose again.";
   if (now.name !== was.name) throw new Error(`Volume ${was.name} has been renamed to ${now.name}. ${advice}`);
   if (method === "DELETE" && JSON.stringify(now.labels) !== JSON.stringify(was.labels)) {

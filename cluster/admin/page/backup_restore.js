@@ -2,7 +2,7 @@
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
-import { bytes, clade, moment, zonelessNote } from "./format.js";
+import { bytes, clade, moment, withLocalZone } from "./format.js";
 import { action, actionsColumn, badge, card, clipped, quiet, search, table } from "./widgets.js";
 
 /** @param {...string} which a repository, and perhaps a series */
@@ -59,6 +59,13 @@ export function listPage(which) {
   );
 }
 
+/**
+ * backupTime shows the time that names a backup in the browser's zone, like all other times.
+ * @param {string} time
+ */
+export const backupTime = (time) =>
+  /T.*(Z|[+-]\d\d:\d\d)$/.test(time) && Date.parse(time) ? moment(Date.parse(time)) : time;
+
 /** @param {api.ListedBackup} b */
 const backupState = (b) =>
   b.damage ? [badge("failed", "damaged"), quiet(` ${b.damage}`)] : badge(b.expired ? "expired" : "ok");
@@ -70,7 +77,7 @@ const listTable = (repository, backups) =>
     backups,
     [
       { title: "Volume", sort: (b) => b.volume ?? "", cell: (b) => clipped(b.volume) },
-      { title: "Time", sort: (b) => b.time, cell: (b) => (b.time.includes("T") ? moment(Date.parse(b.time)) : b.time) },
+      { title: "Time", sort: (b) => b.time, cell: (b) => backupTime(b.time) },
       { title: "Group", look: "wide", cell: (b) => clipped(b.group) },
       { title: "Cluster", look: "wide", cell: (b) => clipped(b.cluster_name) },
       { title: "Kind", look: "wide", cell: (b) => b.volume && (b.manual ? "manual" : "scheduled") },
@@ -87,7 +94,7 @@ const listTable = (repository, backups) =>
     ],
     {
       key: (b) => `${b.series}/${b.time}/${b.volume}`,
-      text: (b) => [b.volume, b.group, b.cluster_name, b.time],
+      text: (b) => [b.volume, b.group, b.cluster_name, backupTime(b.time)],
       empty: "There are no backups.",
     },
   );
@@ -117,7 +124,7 @@ function restore(known, fields) {
   };
   const what = known.group ? `group ${known.group}` : (known.volume ?? "a volume");
   openDialog({
-    title: `Restore ${what}${known.time ? `@${known.time}` : ""}`,
+    title: `Restore ${what}${known.time ? `@${backupTime(known.time)}` : ""}`,
     verb: "Restore",
     text: known.group
       ? "All members become new thin volumes in a new group, and hosts can use them once all are complete. " +
@@ -130,7 +137,8 @@ function restore(known, fields) {
         name: "time",
         label: "Newest backup up to",
         optional: true,
-        hint: `An age such as 6h, or a time such as ${moment(Date.now())}. Without a zone, it is UTC. Default: now`,
+        complete: withLocalZone,
+        hint: `An age such as 6h, or a local time such as ${moment(Date.now()).slice(0, 16)}. Default: now`,
       },
     ].filter(Boolean),
     cli: (i) => {
@@ -145,7 +153,6 @@ function restore(known, fields) {
         x.repository,
       );
     },
-    guard: (i) => zonelessNote(i.time ?? ""),
     run: async (i) => {
       await request("POST", "/v1/backup-restores", { body: specOf(i) });
       location.hash = "#/backups";

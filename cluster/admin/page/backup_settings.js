@@ -43,8 +43,8 @@ export const repositoriesCard = (s, repositories) =>
     ),
   );
 
-/** @param {api.BackupRepository} r */
-const resume = (r) =>
+/** @param {{name: string}} r */
+export const resume = (r) =>
   openDialog({
     title: `Resume backups to ${r.name}`,
     verb: "Resume",

@@ -1,10 +1,11 @@
 // The Backups page: how each volume is protected. Agents do the work, so it continues without this page.
 import { path, request } from "./api.js";
-import { listPage, restoreByName, restoreGroup, restoreVolume, showBackups } from "./backup_restore.js";
+import { backupTime, listPage, restoreByName, restoreGroup, restoreVolume, showBackups } from "./backup_restore.js";
 import { editSchedule, repositoriesCard, schedulesCard } from "./backup_settings.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment, part } from "./format.js";
+import { problemsAbout } from "./problems.js";
 import {
   action,
   actionsColumn,
@@ -50,6 +51,7 @@ export function backupsPage(s, which) {
   const { repositories, schedules, idle, restores, error } = lists(s);
   const uncovered = s.volumes.filter((v) => !v.backups?.some(isScheduled)).length;
   return [
+    problemsAbout(s, /^backup-/),
     Boolean(error) && el("p", { class: "error" }, `Repositories, schedules and restores may be out of date: ${error}`),
     restores?.length > 0 && restoresCard(s, restores),
     repositories && repositoriesCard(s, repositories),
@@ -199,16 +201,17 @@ function seriesState(x) {
 
 /** @param {api.BackupSeries} x */
 const acknowledgeAction = (x) =>
-  x.damage.backups > (x.acknowledged ?? 0) &&
-  action("Acknowledge", () =>
-    openDialog({
-      title: `Acknowledge the damaged backups of ${x.volume ?? x.group}`,
-      verb: "Acknowledge",
-      text: "They no longer count as a problem. Nothing is deleted, and further damage is reported again.",
-      cli: () => clade("backup", "acknowledge", x.id),
-      run: () => request("PATCH", path("backup-series", x.id), { body: { acknowledge: true } }),
-    }),
-  );
+  x.damage.backups > (x.acknowledged ?? 0) && action("Acknowledge", () => acknowledge(x));
+
+/** @param {api.BackupSeries} x */
+export const acknowledge = (x) =>
+  openDialog({
+    title: `Acknowledge the damaged backups of ${x.volume ?? x.group}`,
+    verb: "Acknowledge",
+    text: "They no longer count as a problem. Nothing is deleted, and further damage is reported again.",
+    cli: () => clade("backup", "acknowledge", x.id),
+    run: () => request("PATCH", path("backup-series", x.id), { body: { acknowledge: true } }),
+  });
 
 /** @param {api.BackupRestore} x */
 function restoreState(x) {
@@ -237,7 +240,8 @@ function restoresCard(s, restores) {
         {
           title: "From",
           look: "wide wrap",
-          cell: (x) => `${x.group ? `group ${x.group}` : x.volume}${x.time ? `@${x.time}` : ""} in ${x.repository}`,
+          cell: (x) =>
+            `${x.group ? `group ${x.group}` : x.volume}${x.time ? `@${backupTime(x.time)}` : ""} in ${x.repository}`,
         },
         { title: "Requested", look: "wide", cell: (x) => moment(x.created_ms) },
         { title: "State", look: "wrap", cell: restoreState },

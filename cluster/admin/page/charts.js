@@ -1,21 +1,26 @@
-// The load of the cluster or of one volume over time, drawn by uPlot. A page shows one of the two.
+// The history of the cluster, or of one volume or disk, drawn by uPlot. A page shows one of them.
 import { request } from "./api.js";
 import { $, el, redraw } from "./dom.js";
-import { latency, moment, rate, whole } from "./format.js";
+import { bytes, latency, moment, rate, whole } from "./format.js";
 import { card } from "./widgets.js";
 
-const everyMs = 10_000; // the node adds a point this often
-/** @type {ChartSource["choices"]} */
-const spans = [
-  ["15 min", 900],
-  ["1 hour", 3600],
-  ["6 hours", 21600],
-];
+const everyMs = 10_000; // the node updates the last point this often
+const day = 86_400;
+const spans = Object.entries({
+  "1 hour": 3600,
+  "6 hours": 21_600,
+  Day: day,
+  Week: 7 * day,
+  Month: 31 * day,
+  Year: 365 * day,
+});
+
+const powersOfTwo = Array.from({ length: 60 }, (_, i) => 2 ** i);
 
 // What a chart measures: how to write a value, the least top of its axis, and its grid steps.
 const measures = {
   iops: { format: whole, least: 10 },
-  bytes: { format: rate, least: 1 << 20, steps: Array.from({ length: 50 }, (_, i) => 2 ** i) },
+  bytes: { format: rate, least: 1 << 20, steps: powersOfTwo },
   latency: { format: latency, least: 1e6, gaps: true }, // without requests there is no latency
 };
 
@@ -59,40 +64,108 @@ const volumeSpecs = [
   { id: "chart-latency", title: "Mean latency", ...measures.latency, series: readWrite("latency_ns") },
 ];
 
+const diskSpecs = [
+  { id: "chart-iops", title: "IOPS of the device", ...measures.iops, series: [["requests", "iops", "--blue"]] },
+  { id: "chart-bytes", title: "Throughput", ...measures.bytes, series: [["total", "bytes", "--blue"]] },
+  volumeSpecs[2],
+];
+const spaceSpec = {
+  id: "chart-space",
+  title: "Used space",
+  ...measures.bytes,
+  format: bytes,
+  gaps: true,
+  series: [
+    ["written", "written_bytes", "--blue"],
+    ["allocated", "allocated_bytes", "--violet"],
+    ["usable", "usable_bytes", "--quiet"],
+  ],
+};
+
 /** @type {Partial<ChartSource>} of the charts that were last part of a page */
 let source = {};
 /** @type {uPlot[]} */
 let plots = [];
-let chosenSpan = 0; // 0: as much as there is
+/**
+ * The period that the user has chosen, for all pages. Without a choice, it is as much of the last
+ * day as there is.
+ * @type {{seconds?: number, since_ms?: number, until_ms?: number}}
+ */
+let chosen = {};
 
-export const clusterCharts = () => chartsCard(undefined, clusterSpecs, spans);
-/** @param {Volume} v */
-export const volumeCharts = (v) => chartsCard(v.id, volumeSpecs, spans.slice(0, 2));
+/** @param {typeof chosen} next */
+function choose(next) {
+  chosen = next;
+  redraw();
+}
 
-/** @param {number} volume @param {ChartSpec[]} specs @param {ChartSource["choices"]} choices */
-function chartsCard(volume, specs, choices) {
-  if (!source.specs || source.volume !== volume)
-    [source, chosenSpan] = [{ volume, specs, choices, history: { at_ms: [] }, fetchedMs: 0 }, 0];
-  /** @param {number} seconds */
-  const choose = (seconds) => {
-    chosenSpan = seconds;
-    fill();
-    redraw();
+/**
+ * period returns the chosen period as a query, and a key that changes only with the choice.
+ * @param {Status} s
+ */
+export function period(s) {
+  const { seconds = day, since_ms = s.now_ms - seconds * 1000, until_ms } = chosen;
+  return { key: JSON.stringify(chosen), query: { since_ms, until_ms } };
+}
+
+/** @param {Status} s */
+export const clusterCharts = (s) => chartsCard(s, {}, clusterSpecs);
+/** @param {Status} s @param {Volume} v */
+export const volumeCharts = (s, v) => chartsCard(s, { volume: v.id }, volumeSpecs);
+/** @param {Status} s @param {Disk} d */
+export const diskCharts = (s, d) => chartsCard(s, { disk: d.id }, diskSpecs);
+/** @param {Status} s */
+export const historyCharts = (s) => chartsCard(s, {}, [...clusterSpecs, spaceSpec], periodInputs(s));
+
+/**
+ * periodInputs asks for any period, in local time.
+ * @param {Status} s
+ */
+function periodInputs(s) {
+  const { since_ms, until_ms = s.now_ms } = period(s).query;
+  /** @param {string} name @param {number} ms */
+  const input = (name, ms) =>
+    el("input", { type: "datetime-local", name, "aria-label": name, required: true, value: moment(ms).slice(0, 16) });
+  /** @param {Event & {target: HTMLFormElement}} e */
+  const onsubmit = (e) => {
+    e.preventDefault();
+    const ends = [...new FormData(e.target).values()].map((text) => Math.max(Date.parse(String(text)), 0));
+    choose({ since_ms: Math.min(...ends), until_ms: Math.max(...ends) + 59_999 });
   };
+  // It is drawn again only for another choice, so that the passing time does not disturb typing.
+  return el(
+    "form",
+    { id: "period", class: "tools", "data-key": period(s).key, "data-own": true, onsubmit },
+    input("from", since_ms),
+    "to",
+    input("to", until_ms),
+    el("button", { type: "submit", class: "plain" }, "Show"),
+  );
+}
+
+/** @param {Status} s @param {Record<string, number>} subject @param {ChartSpec[]} specs @param {Content} [tools] */
+function chartsCard(s, subject, specs, tools) {
+  const key = JSON.stringify([location.hash, subject, period(s).key]);
+  if (source.key !== key) source = { key, specs, history: { at_ms: [] }, fetchedMs: 0 };
+  source.query = { ...subject, ...period(s).query };
+  const current = chosen.until_ms ? 0 : (chosen.seconds ?? day);
   return card(
     "load",
     "I/O",
-    el(
-      "div",
-      { class: "spans", role: "group", "aria-label": "Time shown" },
-      choices.map(([label, seconds]) =>
-        el(
-          "button",
-          { type: "button", "aria-pressed": String(seconds === span()), onclick: () => choose(seconds) },
-          label,
+    [
+      tools,
+      el(
+        "div",
+        { class: "spans", role: "group", "aria-label": "Time shown", "data-key": "spans" },
+        spans.map(([label, seconds]) =>
+          el(
+            "button",
+            { type: "button", "aria-pressed": String(seconds === current), onclick: () => choose({ seconds }) },
+            label,
+          ),
         ),
       ),
-    ),
+    ],
     el(
       "p",
       { class: "error", hidden: !source.failed },
@@ -106,39 +179,20 @@ function chartsCard(volume, specs, choices) {
   );
 }
 
-function span() {
-  const at = source.history.at_ms;
-  return (
-    chosenSpan ||
-    (source.choices.find(([, seconds]) => seconds >= (at.at(-1) - at[0] || 0) / 1000) ?? source.choices.at(-1))[1]
-  );
-}
-
 /** drawCharts fills the boxes that the current page has left for charts. */
 export function drawCharts() {
   if (!$("load")) return;
-  if (plots[0]?.root.parentElement !== $(source.specs[0].id)) build();
-  if (Date.now() - source.fetchedMs >= (source.history.at_ms.length ? everyMs : 2000)) fetchMore(source);
+  if (!source.fetchedMs || plots[0]?.root.parentElement !== $(source.specs[0].id)) build();
+  if (Math.abs(Date.now() - source.fetchedMs) >= (source.history.at_ms.length ? everyMs : 2000)) fetchHistory(source);
 }
 
 /** @param {Partial<ChartSource>} from */
-async function fetchMore(from) {
+async function fetchHistory(from) {
   from.fetchedMs = Date.now();
-  const old = from.history;
   /** @type {ChartSource["history"]} */
-  const more = await request("GET", "/v1/load", {
-    query: { volume: from.volume, since_ms: old.at_ms.at(-1) ?? 0 },
-  }).catch(() => {});
-  from.failed = !more?.at_ms;
-  if (!more?.at_ms?.length || from.history !== old) return;
-  const most = (spans.at(-1)[1] * 1000) / everyMs;
-  const keep = old.at_ms.filter((ms) => ms < more.at_ms[0]).length;
-  from.history = Object.fromEntries(
-    Object.entries(more).map(([key, points]) => [
-      key,
-      [...(old[key] ?? []).slice(0, keep), ...(points ?? [])].slice(-most),
-    ]),
-  );
+  const history = await request("GET", "/v1/load", { query: from.query }).catch(() => {});
+  from.failed = !history?.at_ms;
+  if (!from.failed) from.history = history;
   if (from !== source) return;
   fill();
   redraw();
@@ -163,8 +217,9 @@ function build() {
 function plot(c) {
   /** @param {string} name */
   const color = (name) => getComputedStyle(document.documentElement).getPropertyValue(name).trim();
-  /** @param {number} seconds */
-  const clock = (seconds) => moment(seconds * 1000).slice(11);
+  /** @param {number} seconds @param {number} _ @param {number[]} ticks */
+  const tickText = (seconds, _, ticks) =>
+    moment(seconds * 1000).slice(...(ticks[1] - ticks[0] >= day - 3600 ? [5, 10] : [11, 16]));
   const axis = {
     stroke: color("--quiet"),
     grid: { stroke: color("--line"), width: 1 },
@@ -182,20 +237,22 @@ function plot(c) {
   return new uPlot(
     {
       ...sizeOf($(c.id)),
-      cursor: { sync: { key: "load" }, points: { size: 6 }, drag: { x: false } },
+      cursor: { sync: { key: "load" }, points: { size: 6 }, drag: { x: true, setScale: false } },
       padding: [8, 16, 0, 0],
       scales: { y: { range: (_, lo, hi) => [0, Math.max(hi || 0, c.least) * 1.1] } },
       axes: [
         {
           ...axis,
           space: 60,
-          incrs: [1, 2, 5, 10, 15, 30, 60, 120, 180, 360].map((m) => m * 60),
-          values: (_, ts) => ts.map((t) => clock(t).slice(0, 5)),
+          incrs: [1, 2, 5, 10, 15, 30, 60, 120, 180, 360, 720]
+            .map((m) => m * 60)
+            .concat([1, 2, 7, 14, 30, 60, 120].map((n) => n * day)),
+          values: (_, ts) => ts.map(tickText),
         },
         { ...axis, size: 68, space: 30, incrs: c.steps, values: (_, vs) => vs.map(c.format) },
       ],
-      hooks: { setCursor: [showLatest] },
-      series: [{ value: (_, t) => (t ? clock(t) : "") }, ...series],
+      hooks: { setCursor: [showLatest], setSelect: [zoom] },
+      series: [{ value: (_, t) => (t ? moment(t * 1000) : "") }, ...series],
     },
     [[]],
     $(c.id),
@@ -211,7 +268,6 @@ function plot(c) {
 function look(c, color) {
   if (c.bars)
     return { width: 0, fill: color, points: { show: false }, paths: uPlot.paths.bars({ size: [0.8, 10, 2] }) };
-  if (!c.gaps) return { width: 1.75, fill: `${color}22`, points: { show: false } };
   /**
    * A line needs two samples. Where points would touch, only the isolated samples get one.
    * @param {number[]} values
@@ -220,9 +276,10 @@ function look(c, color) {
     [...values.keys()].filter((i) => values[i] != null && values[i - 1] == null && values[i + 1] == null);
   return {
     width: 1.75,
+    fill: c.gaps ? undefined : `${color}22`,
     points: {
       size: 5,
-      show: (p, _, from, to) => (to - from) * 9 < p.width,
+      show: (p, _, from, to) => Boolean(c.gaps) && (to - from) * 9 < p.width,
       filter: (p, k, shown) => (shown ? null : isolated(p.data[k])),
     },
   };
@@ -237,21 +294,38 @@ const showLatest = (p) =>
     if (p.cursor.idx == null && p.data[0].length) p.setLegend({ idx: p.data[0].length - 1 }, false);
   });
 
+/**
+ * zoom chooses the period that the user has dragged over.
+ * @param {uPlot} p
+ */
+function zoom(p) {
+  const { left, width } = p.select;
+  const [since_ms, until_ms] = [left, left + width].map((x) => Math.round(p.posToVal(x, "x") * 1000));
+  if (width > 5) setTimeout(() => choose({ since_ms, until_ms })); // the chart is still handling the mouse
+}
+
 function fill() {
-  const { history, specs } = source;
+  const { history, specs, query } = source;
   const at = history.at_ms.map((ms) => ms / 1000);
-  const now = at.at(-1) ?? Date.now() / 1000;
-  const start = chosenSpan ? now - span() : Math.max(now - span(), Math.min(at[0] ?? now, now - 120));
-  const first = Math.max(
-    at.findIndex((t) => t >= start),
-    0,
-  );
+  const since = query.since_ms / 1000;
+  const end = query.until_ms ? query.until_ms / 1000 : Math.max(since + (chosen.seconds ?? day), at.at(-1) ?? 0);
+  const start = chosen.seconds || chosen.until_ms ? since : Math.min(at[0] ?? end, end - 120);
+  /**
+   * A sample without a value breaks the line before each sample that follows a gap.
+   * @param {number[]} values
+   * @param {(i: number) => number} inGap
+   */
+  const withGaps = (values, inGap) => values.flatMap((v, i) => (history.after_gap?.[i] ? [inGap(i), v] : [v]));
+  const times = withGaps(at, (i) => (at[i - 1] + at[i]) / 2);
   plots.forEach((p, i) => {
-    const values = (/** @type {string[]} */ [, key]) =>
-      (history[key] ?? []).slice(first).map((v) => (specs[i].gaps && !v ? null : v));
     if (!p.root.isConnected) return;
-    p.setData([at.slice(first), ...specs[i].series.map(values)], false);
-    p.setScale("x", { min: start, max: now });
+    const values = (/** @type {string[]} */ [, key]) =>
+      withGaps(
+        (history[key] ?? []).map((v) => (specs[i].gaps && !v ? null : v)),
+        () => null,
+      );
+    p.setData([times, ...specs[i].series.map(values)], false);
+    p.setScale("x", { min: start, max: end });
     showLatest(p);
   });
 }

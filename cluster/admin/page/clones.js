@@ -5,7 +5,7 @@ import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, bytes, clade } from "./format.js";
 import { progress } from "./problems.js";
-import { accessFields, accessFlags, accessOf, accessWarning, nameOf, of, protection } from "./volume_actions.js";
+import { accessFields, accessFlags, accessOf, nameOf, of, protection } from "./volume_actions.js";
 import { action, actionsColumn, badge, card, clipped, quiet, table, volumeLink } from "./widgets.js";
 
 /** @param {Volume} v */
@@ -28,7 +28,8 @@ const stateBadge = ({ state, flattened_percent: percent }) =>
 
 /** @param {Volume} v */
 const flattenButton = (v) =>
-  ({ linked: action("Flatten", () => flatten(v)), flattening: action("Cancel flatten", () => cancelFlatten(v)) })[
+  !v.trash &&
+  { linked: action("Flatten", () => flatten(v)), flattening: action("Cancel flatten", () => cancelFlatten(v)) }[
     v.origin.state
   ];
 
@@ -75,7 +76,11 @@ export function clonesCard(s, v) {
         [
           { title: "Name", sort: (c) => c.name, cell: (c) => volumeLink(c) },
           { title: "Snapshot", look: "wide", sort: (c) => c.origin.snapshot, cell: (c) => clipped(c.origin.snapshot) },
-          { title: "State", sort: (c) => c.origin.state, cell: (c) => stateBadge(c.origin) },
+          {
+            title: "State",
+            sort: (c) => c.origin.state,
+            cell: (c) => (c.trash ? badge("", "in the trash") : stateBadge(c.origin)),
+          },
           { title: "Written", look: "number wide", sort: (c) => c.written_bytes, cell: (c) => bytes(c.written_bytes) },
           actionsColumn(flattenButton),
         ],
@@ -95,9 +100,7 @@ export const clone = (s, v, snapshot) =>
   openDialog({
     title: `Clone ${nameOf(v)}${snapshot ? `@${snapshot.name}` : ""}`,
     verb: "Clone",
-    text:
-      "The clone is writable immediately, and needs space only for its changes. It depends on this volume until it is flattened." +
-      accessWarning(v),
+    text: "The clone is writable immediately, and needs space only for its changes. It depends on this volume until it is flattened.",
     fields: [
       { name: "name", label: "Name of the clone" },
       {
@@ -135,7 +138,7 @@ export const clone = (s, v, snapshot) =>
   });
 
 /** @param {Volume} v */
-const flatten = (v) =>
+export const flatten = (v) =>
   openDialog({
     title: `Flatten ${nameOf(v)}`,
     verb: "Flatten",

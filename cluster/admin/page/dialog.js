@@ -1,10 +1,37 @@
-// The dialog through which every change is made.
-import { noteDialog } from "./api.js";
+// The dialog through which every change is made. Its controls are the only source of its values:
+// what it shows, the command that it prints and the request that it sends are all read from them.
+import { forgetPlans, noteDialog } from "./api.js";
 import { $, el, refresh, update } from "./dom.js";
-import { command } from "./widgets.js";
+import { advice } from "./problems.js";
+import { command, inLocalTime } from "./widgets.js";
 
-// The errors that an operator can override with force.
-const forceable = ["in_use", "open_to_all"];
+/**
+ * initial gives a menu the value that it will show. A present value that is not among the choices
+ * becomes one, because the menu would otherwise replace it silently.
+ * @param {Field} f
+ * @returns {Field}
+ */
+function initial(f) {
+  if (!f.options) return f;
+  const value = String(f.value ?? f.options[0] ?? "");
+  return { ...f, value, options: !value || f.options.includes(value) ? f.options : [value, ...f.options] };
+}
+
+/**
+ * explain words an error of the node for a dialog: it names fields instead of their flags.
+ * @param {string} message
+ * @param {Field[]} fields
+ */
+function explain(message, fields) {
+  /** @param {string} flag */
+  const named = (flag) => {
+    const f = fields.find((x) => `--${x.flag ?? x.name.replaceAll("_", "-")}` === flag);
+    return f ? `“${f.label}”` : `the command line's ${flag}`;
+  };
+  return advice(inLocalTime(message.replace(/: invalid(?=$|;)/g, ""))).map((part) =>
+    typeof part === "string" ? part.replace(/(?<=^|\s)--[a-z][a-z-]*/g, named) : part,
+  );
+}
 
 /**
  * openDialog asks for the details of a change, and makes it.
@@ -12,7 +39,8 @@ const forceable = ["in_use", "open_to_all"];
  */
 export function openDialog(spec) {
   const dialog = /** @type {HTMLDialogElement} */ ($("dialog"));
-  const fields = spec.fields ?? [];
+  const fields = (spec.fields ?? []).map(initial);
+  const hasNoChoice = fields.some((f) => f.options?.length === 0);
   const state = { busy: false, error: "", plan: /** @type {api.Result} */ (null), planFor: "", offerForce: false };
   const guarded = { values: "", loss: "" }; // the last answer of spec.guard
   const loss = () => (guarded.values === JSON.stringify(values()) ? guarded.loss : "");
@@ -22,7 +50,10 @@ export function openDialog(spec) {
   /** @param {Field} f */
   const read = (f) => {
     const input = control(f.name);
-    return f.type === "checkbox" ? Boolean(input?.checked) : (input?.value ?? String(f.value ?? "")).trim();
+    if (f.type === "checkbox") return input?.checked ?? Boolean(f.value);
+    const text = input?.value ?? String(f.value ?? "");
+    if (text === f.value || f.type === "password") return text; // spaces may belong to it
+    return f.complete?.(text.trim()) ?? text.trim();
   };
   const forceField = { name: "force", type: "checkbox", label: spec.force };
   const values = () => Object.fromEntries([...fields, forceField].map((f) => [f.name, read(f)]));
@@ -31,10 +62,11 @@ export function openDialog(spec) {
 
   function draw() {
     const plan = needsPlan() ? null : state.plan;
+    const error = explain(state.error, spec.force ? [...fields, forceField] : fields);
     update(
       form,
       el("h2", { id: "dialog-title" }, spec.title),
-      el("p", { id: "dialog-text" }, spec.text),
+      el("p", { id: "dialog-text" }, typeof spec.text === "function" ? spec.text(plan) : spec.text),
       el("div", { id: "dialog-fields" }, fields.map(field), state.offerForce && field(forceField)),
       el(
         "div",
@@ -43,9 +75,9 @@ export function openDialog(spec) {
         el(
           "ul",
           {},
-          plan?.loss && el("li", { class: "warning" }, plan.loss),
-          plan?.warnings?.map((text) => el("li", { class: "warning" }, text)), // first: a long list scrolls
-          plan?.effects?.map((text) => el("li", {}, text)),
+          plan?.loss && el("li", { class: "warning" }, inLocalTime(plan.loss)),
+          plan?.warnings?.map((text) => el("li", { class: "warning" }, inLocalTime(text))), // first: a long list scrolls
+          plan?.effects?.map((text) => el("li", {}, inLocalTime(text))),
         ),
       ),
       el(
@@ -56,7 +88,7 @@ export function openDialog(spec) {
           field({ name: "confirm", label: ["Type ", el("code", {}, spec.confirm), " to confirm"] }),
       ),
       el("p", { id: "dialog-loss", class: "warn", role: "alert", hidden: !loss() }, loss()),
-      el("p", { id: "dialog-error", class: "error", role: "alert", hidden: !state.error }, state.error),
+      el("p", { id: "dialog-error", class: "error", role: "alert", hidden: !state.error }, error),
       el("p", { class: "quiet cli", hidden: !spec.cli }, "Command line: ", spec.cli && command(spec.cli(values()))),
       el(
         "div",
@@ -69,7 +101,7 @@ export function openDialog(spec) {
             type: "submit",
             class: Boolean(loss() || plan?.loss || (spec.confirm !== undefined && !needsPlan())) && "danger",
             onclick: ignoreDoubleClick,
-            disabled: state.busy || (!needsPlan() && !confirmed()),
+            disabled: state.busy || hasNoChoice || (!needsPlan() && !confirmed()),
           },
           needsPlan() ? "Dry run" : loss() ? `${spec.verb} anyway` : spec.verb,
         ),
@@ -85,7 +117,8 @@ export function openDialog(spec) {
       await work(values());
     } catch (e) {
       state.error = e.message;
-      state.offerForce ||= Boolean(spec.force) && forceable.includes(e.code);
+      state.offerForce ||= Boolean(spec.force) && /\s--force\b/.test(e.message); // the node names it if it helps
+      if (e.code === "changed") [state.planFor, guarded.values] = ["", ""]; // the new effect has to be confirmed
     }
     state.busy = false;
     draw();
@@ -94,6 +127,8 @@ export function openDialog(spec) {
 
   const plan = () =>
     attempt(async (v) => {
+      forgetPlans();
+      state.planFor = "";
       state.plan = await spec.run(v, true);
       state.planFor = JSON.stringify(v);
     });
@@ -115,11 +150,12 @@ export function openDialog(spec) {
   /** @param {Event} e */
   function submit(e) {
     e.preventDefault();
-    if (state.busy) return;
+    if (state.busy || hasNoChoice) return;
     if (needsPlan()) plan();
     else if (confirmed()) {
       attempt(async (v) => {
         if (spec.guard && !loss()) {
+          forgetPlans();
           Object.assign(guarded, { values: JSON.stringify(v), loss: (await spec.guard(v)) ?? "" });
           if (guarded.loss || !form.isConnected || !dialog.open) return;
         }
@@ -133,6 +169,7 @@ export function openDialog(spec) {
 
   noteDialog();
   draw();
+  draw(); // with the values as the controls have taken them
   dialog.replaceChildren(form);
   dialog.showModal();
   if (spec.dryRun && !fields.length) plan();
@@ -161,30 +198,28 @@ export function showSecret(title, instruction, secret, stored = false) {
 }
 
 /** @param {Field} field */
-function field({ name, label, value, hint, optional, type = "text", options, ...attributes }) {
-  const input = options
-    ? el(
-        "select",
-        { name },
-        options.map((o) => el("option", { value: o }, o)),
-      )
-    : el("input", {
-        name,
-        type,
-        value,
-        required: !optional && type !== "checkbox",
-        autocomplete: "off",
-        spellcheck: "false",
-        ...attributes,
-      });
-  return el(
-    "label",
-    { class: type, "data-key": name },
-    el("span", {}, label),
-    input,
-    hint && el("small", { class: "quiet" }, hint),
-  );
+function controlOf({ name, value, optional, type = "text", options, suggestions, placeholder, min, max, step }) {
+  const common = { name, required: !optional, autocomplete: "off", spellcheck: "false", placeholder };
+  if (type === "checkbox") return el("input", { name, type, checked: Boolean(value) });
+  if (type === "lines") return el("textarea", { ...common, rows: 5 }, String(value ?? ""));
+  if (options) {
+    const choices = options.map((o) => el("option", { value: o, selected: o === value }, o));
+    return el("select", { name }, choices);
+  }
+  const list = suggestions && `dialog-${name}`;
+  const choices = suggestions?.map((o) => el("option", { value: o }));
+  return [el("input", { ...common, type, value, min, max, step, list }), list && el("datalist", { id: list }, choices)];
 }
+
+/** @param {Field} f */
+const field = (f) =>
+  el(
+    "label",
+    { class: f.type ?? "text", "data-key": f.name },
+    el("span", {}, f.label),
+    controlOf(f),
+    f.hint && el("small", { class: "quiet" }, f.hint),
+  );
 
 let toastTimer = 0;
 

@@ -1,15 +1,18 @@
 // The table of disks, and the changes that can be made to them.
 import { path, request } from "./api.js";
+import { diskCharts } from "./charts.js";
 import { classFlags, classOf, classesMatter, setDiskClass } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { $, el } from "./dom.js";
 import { MiB, bytes, clade, parseSize, whole } from "./format.js";
-import { activity } from "./problems.js";
+import { activity, problemsAbout } from "./problems.js";
 import {
   action,
   actionsColumn,
   badge,
   card,
+  diskLink,
+  facts,
   meter,
   none,
   quiet,
@@ -19,12 +22,34 @@ import {
   table,
   tail,
   viewSwitch,
+  volumeLinks,
 } from "./widgets.js";
 
+/** @param {string | number} id a disk's number, or a pattern */
+const keysOf = (id) => new RegExp(`^(disk|unknown|spare|empty)-(${id})(-|$)`);
+
+/** @type {WeakMap<Status, Set<number>>} */
+const suspects = new WeakMap();
+
+/**
+ * isSuspect reports whether a problem or a notice asks for action on a disk.
+ * @param {Status} s
+ * @param {Disk} d
+ */
+function isSuspect(s, d) {
+  if (!suspects.has(s)) {
+    const keys = keysOf("\\d+");
+    const failures = [...(s.problems ?? []), ...s.notices].filter((p) => !p.quiet);
+    suspects.set(s, new Set(failures.map((p) => Number(p.key.match(keys)?.[2]))));
+  }
+  return suspects.get(s).has(d.id);
+}
+
 /** @param {Status} s @param {Disk} d */
-function diskState(s, d) {
+export function diskState(s, d) {
   if (d.state !== "ok") return d.opening ? "opening" : d.state;
-  return d.emptying ? "evacuating" : s.filling.some((f) => f.disk === d.id) ? "resyncing" : "ok";
+  if (d.emptying) return "evacuating";
+  return s.filling.some((f) => f.disk === d.id) ? "resyncing" : isSuspect(s, d) ? "suspect" : "ok";
 }
 
 /**
@@ -70,7 +95,7 @@ const classColumn = { title: "Class", sort: (d) => d.class ?? "", cell: (d) => d
 
 /** @param {Status} s @returns {Column<Disk>[]} */
 export const diskColumns = (s) => [
-  { title: "Disk", sort: (d) => d.id, cell: (d) => el("b", {}, String(d.id)) },
+  { title: "Disk", sort: (d) => d.id, cell: (d) => diskLink(d.id) },
   {
     title: "Node",
     sort: (d) => d.node_name,
@@ -122,16 +147,56 @@ const hardwareColumns = (s) => [
   },
 ];
 
+/** @param {Status} s @param {Disk} d */
+const buttons = (s, d) => [
+  classesMatter(s) && action("Class", () => setDiskClass(s, d)),
+  d.bad_blocks > 0 && action("Dismiss", () => dismiss(s, d)),
+  d.used_mib > 0 && action("Replace", () => replace(s, d)),
+  d.emptying ? action("Keep", () => keep(d)) : d.used_mib > 0 && action("Evacuate", () => evacuate(d)),
+  d.used_mib === 0 && action("Remove", () => remove(d), "plain danger"),
+];
+
+/** @param {Status} s @param {string} which */
+export function diskPage(s, which) {
+  const d = s.disks.find((x) => String(x.id) === which);
+  if (!d) {
+    const text = el("p", { class: "empty" }, `There is no disk ${which}.`);
+    return card("gone", "No such disk", el("a", { href: "#/disks" }, "All disks"), text);
+  }
+  const volumes = s.volumes.filter((v) => v.in_sync.includes(d.id) || v.stale.includes(d.id));
+  const columns = [...diskColumns(s).slice(1, -1), ...spaceColumns.slice(1), ...hardwareColumns(s)];
+  return [
+    el(
+      "section",
+      { id: "disk" },
+      el(
+        "div",
+        { class: "head" },
+        el("h1", {}, el("span", { class: "title" }, `Disk ${d.id}`), badge(diskState(s, d))),
+        el("div", { class: "tools" }, buttons(s, d)),
+      ),
+      facts(columns.map((c) => [c.title, c.cell(d)])),
+    ),
+    problemsAbout(s, keysOf(d.id), (p) => d.state === "unreachable" && p.key === `node-${d.node}`),
+    diskCharts(s, d),
+    card(
+      "on-disk",
+      ["Volumes ", quiet(String(volumes.length))],
+      null,
+      el("p", { class: "note" }, volumeLinks(volumes, 100)),
+    ),
+  ];
+}
+
 /** @param {Status} s */
 export function disksPage(s) {
   /** @param {Disk} d */
-  const buttons = (d) => [
-    classesMatter(s) && action("Class", () => setDiskClass(s, d)),
-    d.used_mib > 0 && action("Replace", () => replace(s, d)),
-    d.emptying ? action("Keep", () => keep(d)) : d.used_mib > 0 && action("Evacuate", () => evacuate(d)),
-    d.used_mib === 0 && action("Remove", () => remove(d), "plain danger"),
-  ];
+  const inDetails = (d) => isSuspect(s, d) && buttons(s, d); // the other disks' buttons would not fit
   return [
+    problemsAbout(
+      s,
+      /^(disk|unknown|spare|empty|capacity|filling|rebuild|heal|smart|local|move)(-|$)|^node-\d+-disks$/,
+    ),
     activity(s),
     card(
       "disks",
@@ -142,7 +207,8 @@ export function disksPage(s) {
         s.disks,
         [
           ...diskColumns(s),
-          ...(showsDetails("disks") ? hardwareColumns(s) : [...spaceColumns, actionsColumn(buttons)]),
+          ...(showsDetails("disks") ? hardwareColumns(s) : spaceColumns),
+          actionsColumn((d) => (showsDetails("disks") ? inDetails(d) : buttons(s, d))),
         ],
         {
           key: (d) => d.id,
@@ -214,7 +280,7 @@ const newDiskBody = (i) => ({ node: i.node, path: i.path, size_bytes: i.size ? p
 const newDiskWords = (i) => [i.path || "PATH", "--node", i.node || "NODE", ...(i.size ? ["--size", i.size] : [])];
 
 /** @param {Status} s */
-function add(s) {
+export function add(s) {
   openDialog({
     title: "Add a disk",
     verb: "Add disk",
@@ -244,7 +310,7 @@ async function begin(method, d, what, dry, started, body) {
 }
 
 /** @param {Status} s @param {Disk} d */
-function replace(s, d) {
+export function replace(s, d) {
   openDialog({
     title: `Replace disk ${d.id}`,
     verb: "Replace",
@@ -259,7 +325,7 @@ function replace(s, d) {
 }
 
 /** @param {Disk} d */
-const evacuate = (d) =>
+export const evacuate = (d) =>
   openDialog({
     title: `Evacuate disk ${d.id}`,
     verb: "Evacuate",
@@ -270,7 +336,7 @@ const evacuate = (d) =>
   });
 
 /** @param {Disk} d */
-const keep = (d) =>
+export const keep = (d) =>
   openDialog({
     title: `Keep disk ${d.id}`,
     verb: "Keep",
@@ -280,7 +346,7 @@ const keep = (d) =>
   });
 
 /** @param {Disk} d */
-const remove = (d) =>
+export const remove = (d) =>
   openDialog({
     title: `Remove disk ${d.id}`,
     verb: "Remove",
@@ -288,4 +354,17 @@ const remove = (d) =>
     confirm: String(d.id),
     cli: () => clade("disk", "remove", d.id),
     run: (_, dry) => request("DELETE", path("disks", d.uuid), { query: { dry_run: dry } }),
+  });
+
+/** @param {Status} s @param {Disk} d */
+export const dismiss = (s, d) =>
+  openDialog({
+    title: `Dismiss the errors of disk ${d.id}`,
+    verb: "Dismiss",
+    text: "The disk stays in use, and its count of bad blocks is cleared. Further errors are reported again.",
+    cli: () => clade("disk", "dismiss", d.id),
+    run: () =>
+      request("POST", path("request"), {
+        body: { kind: "propose", type: "disk_dismiss", body: { disk: d.id, gen: s.attach_gens[d.id] } },
+      }),
   });

@@ -162,12 +162,12 @@ function withoutEchoes(all) {
 
 /** @type {Column<api.Event>[]} */
 const columns = [
-  { title: "Time", cell: (e) => time(e.time_ms) },
-  { title: "Severity", cell: (e) => badge(looksLike[e.severity], e.severity) },
+  { title: "Time", look: "time", cell: (e) => time(e.time_ms) },
+  { title: "Severity", look: "severity", cell: (e) => badge(looksLike[e.severity], e.severity) },
   { title: "Kind", look: "wide", cell: (e) => e.kind.replace("_", " ") },
   { title: "Event", look: "message", cell: message },
   { title: "By", look: "wide", cell: (e) => el("span", { class: "name", title: e.by }, caller(e.by)) },
-  { title: "Outcome", cell: (e) => e.outcome },
+  { title: "Outcome", look: "wide", cell: (e) => e.outcome },
 ];
 
 /** @param {Status} s */

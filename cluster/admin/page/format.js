@@ -28,12 +28,12 @@ export function part(some, all) {
 
 /**
  * parseSize reads a size such as 1.5GiB, 500 GB or 100G, and rounds it up to whole 4 KiB blocks.
- * As on the command line, only units with an i are powers of 1024.
+ * As on the command line, G and GiB are powers of 1024, and GB of 1000.
  * @param {string} text
  */
 export function parseSize(text) {
-  const m = text.trim().match(/^(\d+(?:\.\d+)?)\s*([KMGTP])(i?)B?$/i);
-  const n = m ? Number(m[1]) * (m[3] ? 1024 : 1000) ** ("KMGTP".indexOf(m[2].toUpperCase()) + 1) : 0;
+  const m = text.trim().match(/^(\d+(?:\.\d+)?)\s*([KMGTP])(iB?|B)?$/i);
+  const n = m ? Number(m[1]) * (/^B$/i.test(m[3] ?? "") ? 1000 : 1024) ** ("KMGTP".indexOf(m[2].toUpperCase()) + 1) : 0;
   if (!n) throw new Error("Enter a size with its unit, such as 10GiB or 2TiB.");
   if (n > Number.MAX_SAFE_INTEGER) throw new Error(`${text.trim()} is larger than any volume can be.`);
   return Math.ceil(n / 4096) * 4096;
@@ -110,15 +110,16 @@ export function moment(ms) {
 }
 
 /**
- * zonelessNote warns of a typed time that the cluster reads as UTC, although the browser is in
- * another zone. It returns "" for any other text.
+ * withLocalZone adds the browser's offset to a typed time that has none, because the node would not
+ * read it as local. Any other text stays.
  * @param {string} text
  */
-export function zonelessNote(text) {
+export function withLocalZone(text) {
   const m = text.match(/^(today|yesterday|(\d{4}-\d\d-\d\d))?[T ]*(\d?\d:[\d:.]+)?$/);
-  const local = moment((m?.[2] && Date.parse(`${m[2]}T12:00`)) || Date.now());
-  if (!text || !m || local.endsWith("Z")) return "";
-  return `${text} has no time zone, so it is read as UTC. For the local time, write ${text}${local.slice(19)}`;
+  if (!text || !m) return text;
+  return (
+    text + moment((m[2] && Date.parse(`${m[2]}T${(m[3] ?? "12:00").replace(/^\d:/, "0$&")}`)) || Date.now()).slice(19)
+  );
 }
 
 /** @param {string} word */

@@ -4,13 +4,13 @@ import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, latency, moment } from "./format.js";
-import { problem } from "./problems.js";
+import { tags } from "./labels.js";
+import { problemsAbout } from "./problems.js";
 import { replicateButton, replicationCard } from "./replication.js";
 import {
   accessFields,
   accessFlags,
   accessOf,
-  accessWarning,
   keptText,
   lossOf,
   scheduleFields,
@@ -95,8 +95,6 @@ export function groupPage(s, name) {
       el("a", { href: "#/groups" }, "All groups"),
       el("p", { class: "empty" }, `There is no group ${name}.`),
     );
-  /** @param {report.Problem} p */
-  const about = (p) => p.key.startsWith(`group-${g.id}-`);
   const members = s.volumes.filter((v) => v.group === g.name);
   return [
     el(
@@ -115,12 +113,7 @@ export function groupPage(s, name) {
       ),
       g.closed && el("p", { class: "error" }, `No host can use the members: ${g.closed}.`),
     ),
-    el(
-      "section",
-      { id: "problems" },
-      s.problems.filter(about).map((p) => problem(s, p, "problem")),
-      s.notices.filter(about).map((p) => problem(s, p, "notice")),
-    ),
+    problemsAbout(s, new RegExp(`^(backup-[a-z]+-)?group-${g.id}(-|$)`)),
     g.replication && replicationCard({ ...members[0], replication: g.replication }),
     membersCard(g, members),
     snapshotsCard(s, g, members),
@@ -137,7 +130,7 @@ const membersCard = (g, members) =>
       "members",
       members,
       [
-        { title: "Name", sort: (v) => v.name, cell: (v) => volumeLink(v) },
+        { title: "Name", sort: (v) => v.name, cell: (v) => [volumeLink(v), tags(v)] },
         { title: "Address", look: "wide", cell: (v) => v.address },
         { title: "Health", cell: (v) => healthBadge(v) },
         { title: "Size", look: "number", sort: (v) => v.size_bytes, cell: (v) => bytes(v.size_bytes) },
@@ -202,7 +195,7 @@ function snapshotsCard(s, g, members) {
           { title: "Pause", look: "number wide", cell: (x) => (x.pause_us ? latency(x.pause_us * 1000) : none()) },
           actionsColumn((x) => [
             x.kind !== "point" && action("Roll back", () => rollBack(x)),
-            x.complete && action("Clone", () => clone(s, x, members)),
+            x.complete && action("Clone", () => clone(s, x)),
             action("Delete", () => deleteSnapshot(x), "plain danger"),
           ]),
         ],
@@ -294,8 +287,8 @@ const schedule = (g) =>
     text: "Enter how many group snapshots of each kind to keep. Scheduled ones beyond these numbers are deleted.",
     fields: scheduleFields(g.schedule),
     cli: (i) => clade("group", "schedule", g.name, scheduleFlags(i, g.schedule)),
-    guard: (i) => lossOf(of(g, "schedule", "dry-run"), scheduleOf(i, g.schedule)),
-    run: (i) => request("PUT", of(g, "schedule"), { body: scheduleOf(i, g.schedule) }),
+    guard: (i) => lossOf(of(g, "schedule", "dry-run"), scheduleOf(i)),
+    run: (i) => request("PUT", of(g, "schedule"), { body: scheduleOf(i) }),
   });
 
 /** @param {api.GroupSnapshot} x */
@@ -318,15 +311,12 @@ const rollBack = (x) =>
     },
   });
 
-/** @param {Status} s @param {api.GroupSnapshot} x @param {Volume[]} members */
-const clone = (s, x, members) =>
+/** @param {Status} s @param {api.GroupSnapshot} x */
+const clone = (s, x) =>
   openDialog({
     title: `Clone ${ref(x)}`,
     verb: "Clone",
-    text: [
-      "The new group has an instant clone of each member, which is named after the group.",
-      members.map(accessWarning).find(Boolean),
-    ],
+    text: "The new group has an instant clone of each member, which is named after the group.",
     fields: [{ name: "name", label: "Name of the new group" }, ...accessFields(s)],
     cli: (i) => clade("group", "clone", ref(x), i.name || "NAME", accessFlags(i)),
     run: async (i) =>

@@ -4,6 +4,7 @@ import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { clade } from "./format.js";
 import { hasNVMe, hasSAN, nvmeOf, sourcesText } from "./nvme.js";
+import { problemsAbout } from "./problems.js";
 import { action, actionsColumn, card, none, quiet, search, table, volumeLinks } from "./widgets.js";
 
 /** @param {Status} s */
@@ -22,6 +23,7 @@ export function hostsPage(s) {
     ),
   ];
   return [
+    problemsAbout(s, /^(host|client|plan9|nvme|open)(-|$)/),
     card(
       "hosts",
       ["Hosts ", quiet(String(s.hosts.length))],
@@ -91,7 +93,7 @@ function add(s, mac) {
   const fields = [{ name: "name", label: "Name" }];
   if (hasSAN(s)) {
     const hint = "For AoE. One for each of its SAN interfaces, separated by commas.";
-    fields.push({ name: "macs", label: "MAC addresses", value: mac, optional: hasNVMe(s), hint });
+    fields.push({ name: "macs", flag: "mac", label: "MAC addresses", value: mac, optional: hasNVMe(s), hint });
   }
   if (hasNVMe(s)) {
     fields.push(
@@ -128,7 +130,7 @@ const remove = (h) =>
   openDialog({
     title: `Remove host ${h.name}`,
     verb: "Remove",
-    text: "The cluster forgets its name, addresses and key. It must not be attached to any volume.",
+    text: "The cluster forgets its name, addresses and key. It must not be attached to any volume, even in the trash.",
     cli: () => clade("host", "remove", h.name),
     run: () => request("DELETE", path("hosts", h.name)),
   });

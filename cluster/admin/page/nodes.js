@@ -4,7 +4,7 @@ import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, moment, part, whole } from "./format.js";
 import { hasNVMe, hasSAN } from "./nvme.js";
-import { activity } from "./problems.js";
+import { activity, problemsAbout } from "./problems.js";
 import { racksCard, setRack } from "./racks.js";
 import { iops } from "./volumes.js";
 import { action, actionsColumn, badge, card, none, quiet, severity, table, volumeLinks } from "./widgets.js";
@@ -34,6 +34,7 @@ export function nodesPage(s) {
   /** @param {ClusterNode} n */
   const paths = (n) => n.paths.filter((p) => p.carrier && p.mtu_ok).length;
   return [
+    problemsAbout(s, /^(node|machine|rack|apart|unnamed|retired|awaited|quorum|clocks|san|links|upgrade|setting)(-|$)/),
     card(
       "nodes",
       ["Nodes ", quiet(String(s.nodes.length))],
@@ -103,15 +104,13 @@ function buttons(s, n) {
   if (n.leaving) return null;
   if (n.retiring) return action("Cancel retirement", () => undo(n, "retirement", `Keep ${n.name}`, ["node", "retire"]));
   return [
-    n.draining
-      ? action("Undrain", () => undo(n, "drain", `Undrain ${n.name}`, ["drain"]))
-      : !n.witness && action("Drain", () => drain(n)),
+    n.draining ? action("Undrain", () => undrain(n)) : !n.witness && action("Drain", () => drain(n)),
     action("Rack", () => setRack(s, n)),
     action("Retire", () => retire(n), "plain danger"),
   ];
 }
 
-const invite = () =>
+export const invite = () =>
   openDialog({
     title: "Add a node",
     verb: "Create invitation",
@@ -131,15 +130,16 @@ const drain = (n) =>
     verb: "Drain",
     dryRun: true,
     text: "Other nodes take over its volumes, for example before maintenance. Hosts notice a short pause.",
-    cli: () => clade("drain", n.name),
-    run: async (_, dry) => {
-      const result = await request("PUT", path("nodes", n.name, "drain"), { query: { dry_run: dry } });
+    force: "Drain although volumes need one of the drained nodes",
+    cli: (i) => clade("drain", n.name, i.force && "--force"),
+    run: async (i, dry) => {
+      const result = await request("PUT", path("nodes", n.name, "drain"), { query: { force: i.force, dry_run: dry } });
       return dry ? result : `Draining ${n.name}`;
     },
   });
 
 /** @param {ClusterNode} n */
-const retire = (n) =>
+export const retire = (n) =>
   openDialog({
     title: `Retire ${n.name}`,
     verb: "Retire",
@@ -152,6 +152,9 @@ const retire = (n) =>
       return dry ? result : `Retiring ${n.name}`;
     },
   });
+
+/** @param {ClusterNode} n */
+export const undrain = (n) => undo(n, "drain", `Undrain ${n.name}`, ["drain"]);
 
 /** @param {ClusterNode} n @param {string} what @param {string} title @param {string[]} words */
 const undo = (n, what, title, words) =>

@@ -1,8 +1,10 @@
 // The first page: health, problems, capacity, load, and the volumes and events that matter most.
 import { clusterCharts } from "./charts.js";
+import { diskState } from "./disks.js";
 import { el } from "./dom.js";
 import { eventList } from "./events.js";
 import { bytes, count, rate, whole } from "./format.js";
+import { trendNote } from "./history.js";
 import { nodeState } from "./nodes.js";
 import { activity, problems } from "./problems.js";
 import { rackStops } from "./racks.js";
@@ -50,7 +52,7 @@ export function overviewPage(s) {
         stops(s),
       ),
     ),
-    clusterCharts(),
+    clusterCharts(s),
     card(
       "volumes",
       s.volumes.length > fewVolumes ? "Top volumes" : "Volumes",
@@ -127,6 +129,7 @@ function capacity(c, diskClass) {
       ["Provisioned", bytes(c.provisioned_bytes)],
       ["Overcommit", c.overcommit > 1 ? `${c.overcommit.toFixed(2)}×` : "none", c.overcommit > 1 && "caution"],
     ]),
+    trendNote(diskClass),
     rebuildVerdict(c.rebuild),
   );
 }
@@ -165,10 +168,10 @@ function node(s, n) {
         el(
           "a",
           {
-            href: "#/disks",
-            class: `bay ${tone(d.state)}`,
+            href: `#/disks/${d.id}`,
+            class: `bay ${tone(d.state === "ok" ? diskState(s, d) : d.state)}`,
             "data-disk": d.id,
-            title: `disk ${d.id} (${d.label}): ${d.state}`,
+            title: `disk ${d.id} (${d.label}): ${diskState(s, d)}`,
           },
           disks.length > fewDisks ? `#${d.id}` : `disk ${d.id}`,
         ),

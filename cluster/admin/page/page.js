@@ -4,14 +4,16 @@ import { isAdmin, noteDrawn, request, setToken, token } from "./api.js";
 import { backupsPage } from "./backups.js";
 import { drawCharts } from "./charts.js";
 import { openDialog } from "./dialog.js";
-import { disksPage } from "./disks.js";
+import { diskPage, disksPage } from "./disks.js";
 import { $, el, update } from "./dom.js";
 import { eventsPage } from "./events.js";
 import { clade, duration, moment } from "./format.js";
 import { groupPage, groupsPage } from "./groups.js";
+import { historyPage } from "./history.js";
 import { hostsPage } from "./hosts.js";
 import { nodesPage } from "./nodes.js";
 import { overviewPage } from "./overview.js";
+import { trustNode } from "./proof.js";
 import { replicationPage } from "./replication.js";
 import { tokensPage } from "./tokens.js";
 import { volumePage } from "./volume.js";
@@ -26,10 +28,11 @@ const pages = [
   { at: "volumes", title: "Volumes", draw: (s, which) => (which ? volumePage(s, which) : volumesPage(s)) },
   { at: "groups", title: "Groups", draw: (s, which) => (which ? groupPage(s, which) : groupsPage(s)) },
   { at: "nodes", title: "Nodes", draw: nodesPage },
-  { at: "disks", title: "Disks", draw: disksPage },
+  { at: "disks", title: "Disks", draw: (s, which) => (which ? diskPage(s, which) : disksPage(s)) },
   { at: "hosts", title: "Hosts", draw: hostsPage },
   { at: "replication", title: "Replication", draw: replicationPage },
   { at: "backups", title: "Backups", draw: backupsPage },
+  { at: "history", title: "History", draw: historyPage },
   { at: "events", title: "Events", draw: eventsPage },
   { at: "alerts", title: "Alerts", draw: alertsPage },
   { at: "tokens", title: "Tokens", admin: true, draw: tokensPage },
@@ -71,8 +74,20 @@ async function fetchStatus() {
     [failure, heardMs] = [null, Date.now()];
   } catch (e) {
     [failure, status] = [e, previous];
+    if (isLocked()) forgetCluster();
   }
   drawFreshness();
+}
+
+const isLocked = () => failure?.status === 401 || failure?.status === 403;
+
+/** forgetCluster removes all that the page shows, because its token is no longer valid. */
+function forgetCluster() {
+  if (!status) return;
+  status = null;
+  /** @type {HTMLDialogElement} */ ($("dialog")).close();
+  for (const id of ["view", "nav", "dialog"]) $(id).replaceChildren();
+  $("cluster").textContent = "Clade";
 }
 
 /** drawFreshness says whether the page is current. It also runs on a timer, for polls that hang. */
@@ -87,7 +102,7 @@ function drawFreshness() {
   $("silent").hidden = !stale;
   if (!stale) return;
   if ($("health")) $("health").textContent = "UNKNOWN";
-  const locked = failure?.status === 401 || failure?.status === 403;
+  const locked = isLocked();
   document.title = locked ? "Clade" : "No answer · Clade";
   $("silent").className = locked ? "card" : "card bad";
   update($("silent"), locked ? tokenNeeded() : noAnswer());
@@ -183,7 +198,8 @@ function askForToken() {
     fields: [{ name: "token", label: "Token", type: "password", placeholder: "clade_…" }],
     run: async (input) => {
       const previous = token();
-      setToken(input.token);
+      await trustNode(input.token.trim());
+      setToken(input.token.trim());
       await request("GET", "/v1/status").catch((e) => {
         setToken(previous);
         throw e;

@@ -125,7 +125,7 @@ const add = () =>
       ...limitFields({}, "none"),
     ],
     cli: (i) => clade("peer", "add", "TOKEN", limitWords(i)),
-    run: (i) => request("POST", path("peers"), { body: { token: i.token, ...limitsOf(i) } }),
+    run: (i) => request("POST", path("peers"), { body: { token: i.token.trim(), ...limitsOf(i) } }),
   });
 
 /** @param {Partial<api.Peer>} p */
@@ -139,7 +139,7 @@ const setLimits = (p) =>
   });
 
 /** @param {Partial<api.Peer>} p */
-const resume = (p) =>
+export const resume = (p) =>
   openDialog({
     title: `Resume peer ${p.name}`,
     verb: "Resume",

@@ -1,6 +1,7 @@
 // Problems, notices and data migrations, in the words and the order of `clade status`.
 import { el, redraw } from "./dom.js";
 import { MiB, duration, moment, part } from "./format.js";
+import { remedyButtons } from "./remedies.js";
 import { card, command, meter } from "./widgets.js";
 
 const few = 3; // urgent problems are always shown, however many there are
@@ -30,12 +31,30 @@ export function problems(s) {
 }
 
 /**
+ * problemsAbout shows the problems and notices that belong on a page.
+ * @param {Status} s
+ * @param {RegExp} keys
+ * @param {(p: report.Problem) => boolean} [also] accepts those with other keys
+ */
+export function problemsAbout(s, keys, also) {
+  /** @param {report.Problem} p */
+  const about = (p) => keys.test(p.key) || Boolean(also?.(p));
+  return el(
+    "section",
+    { id: "problems", "data-key": "problems" },
+    s.problems.filter(about).map((p) => problem(s, p, "problem")),
+    s.notices.filter(about).map((p) => problem(s, p, "notice")),
+  );
+}
+
+/**
  * @param {Status} s
  * @param {report.Problem & {effects?: report.Problem[]}} p
  * @param {string} kind
  * @param {boolean} [hidden]
  */
-export function problem(s, p, kind, hidden) {
+function problem(s, p, kind, hidden) {
+  const buttons = hidden ? [] : remedyButtons(s, p.do ?? "").filter(Boolean);
   const sinceMs = Math.round(s.now_ms - p.age_ns / 1e6);
   return el(
     "article",
@@ -53,6 +72,7 @@ export function problem(s, p, kind, hidden) {
         { class: "effects" },
         p.effects.map((e) => el("li", {}, e.what, e.do ? el("span", {}, ": ", advice(e.do)) : null)),
       ),
+    buttons.length > 0 && el("div", { class: "tools remedies" }, buttons),
   );
 }
 

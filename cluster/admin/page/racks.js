@@ -118,9 +118,10 @@ const drain = (rack) =>
     verb: "Drain",
     dryRun: true,
     text: "Other racks take over its volumes, for example before maintenance. Hosts notice a short pause.",
-    cli: () => clade("drain", "--rack", rack),
-    run: async (_, dry) => {
-      const result = await request("PUT", path("racks", rack, "drain"), { query: { dry_run: dry } });
+    force: "Drain although volumes need one of the drained nodes",
+    cli: (i) => clade("drain", "--rack", rack, i.force && "--force"),
+    run: async (i, dry) => {
+      const result = await request("PUT", path("racks", rack, "drain"), { query: { force: i.force, dry_run: dry } });
       return dry ? result : `Draining rack ${rack}`;
     },
   });

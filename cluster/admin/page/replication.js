@@ -5,9 +5,11 @@ import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, duration, parseDuration, withUnit } from "./format.js";
 import { peersCard } from "./peers.js";
-import { advice, problem, progress } from "./problems.js";
-import { amount, nameOf, of, periods } from "./volume_actions.js";
+import { advice, problemsAbout, progress } from "./problems.js";
+import { amount, nameOf, of } from "./volume_actions.js";
 import { action, badge, card, command, facts, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
+
+const periods = /** @type {const} */ (["hourly", "daily", "weekly"]);
 
 /** @param {Volume} v */
 export const isReplica = (v) => v.replication?.role === "replica";
@@ -62,11 +64,7 @@ export function replicationPage(s) {
   const transfer = ({ transfer: t }) =>
     t ? `${Math.floor((100 * t.done_bytes) / t.total_bytes)}\u00a0%${t.full ? ", full" : ""}` : none();
   return [
-    el(
-      "section",
-      { id: "problems" },
-      s.problems.filter((p) => /^(replication|peer)-/.test(p.key)).map((p) => problem(s, p, "problem")),
-    ),
+    problemsAbout(s, /^(replication|peer)-/),
     card(
       "links",
       ["Replicated volumes ", quiet(String(replicated.length))],

@@ -4,11 +4,12 @@ import { dependsOnParent } from "./clones.js";
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, count } from "./format.js";
-import { of } from "./volume_actions.js";
+import { deletionText, of } from "./volume_actions.js";
 import { action } from "./widgets.js";
 
 /** @type {Set<number>} ids, which unlike addresses never pass to another volume */
 const selected = new Set();
+addEventListener("hashchange", () => selected.clear());
 
 /** @param {Volume[]} volumes @param {boolean} on */
 function select(volumes, on) {
@@ -35,11 +36,14 @@ export const selectColumn = {
 };
 
 /**
- * selectionTools has the actions on the selected volumes. A volume that the search hides is left out.
+ * selectionTools has the actions on the selected volumes. A volume that is no longer shown loses its
+ * tick, so that it cannot return selected: from the trash, from another page, or after a search.
  * @param {Volume[]} shown
  */
 export function selectionTools(shown) {
   const chosen = shown.filter((v) => selected.has(v.id));
+  selected.clear();
+  for (const v of chosen) selected.add(v.id);
   const clones = chosen.filter(dependsOnParent);
   const all = chosen.length === shown.length;
   return [
@@ -50,12 +54,14 @@ export function selectionTools(shown) {
 }
 
 /**
- * forEach sends one request for each volume, and joins their results. It stops at the first error.
- * @param {Volume[]} volumes
+ * forEach sends one request for each volume that is left, and joins their results. It stops at the
+ * first error. Each volume that is done is taken from the list, so that a retry continues there.
+ * @param {Volume[]} left
  * @param {boolean} dry
  * @param {(v: Volume) => Promise<api.Result>} send
  */
-async function forEach(volumes, dry, send) {
+async function forEach(left, dry, send) {
+  const volumes = [...left];
   const results = [];
   for (const v of volumes) {
     try {
@@ -64,6 +70,7 @@ async function forEach(volumes, dry, send) {
       if (!dry) e.message = `${results.length} of ${volumes.length} are done. ${v.name}: ${e.message}`;
       throw e;
     }
+    if (!dry) selected.delete(left.shift().id);
   }
   return {
     effects: results.map((r) => (r.effects ?? []).join(" ")),
@@ -73,22 +80,31 @@ async function forEach(volumes, dry, send) {
 
 /** @param {Volume[]} volumes */
 function deleteAll(volumes) {
-  const clonesFirst = volumes.toSorted((a, b) => b.id - a.id);
+  const left = volumes.toSorted((a, b) => b.id - a.id); // clones before their parents
   const names = new Set(volumes.map((v) => v.name));
   openDialog({
     title: `Delete ${count(volumes.length, "volume")}`,
     verb: "Delete",
     dryRun: true,
     confirm: `delete ${volumes.length}`,
-    text: volumes.every((v) => v.trash_seconds)
-      ? "You can undelete them while they are in the trash."
-      : "This cannot be undone.",
+    text: deletionText,
     force: "Delete the volumes although they are in use",
-    cli: (i) => clade("volume", "delete", ...volumes.map((v) => v.address), i.force && "--force"),
+    cli: (i) =>
+      clade(
+        "volume",
+        "delete",
+        volumes.filter((v) => left.includes(v)).map((v) => v.address),
+        i.force && "--force",
+      ),
     run: (i, dry) =>
-      forEach(clonesFirst, dry, (v) => {
+      forEach(left, dry, (v) => {
         const after_clones = dry && Boolean(v.clones?.every((name) => names.has(name)));
-        return request("DELETE", of(v), { query: { force: i.force, dry_run: dry, after_clones } });
+        return request("DELETE", of(v), {
+          query: { force: i.force, dry_run: dry, after_clones, delete_snapshots: true },
+        }).catch((e) => {
+          if (dry || e.code !== "not_found") throw e;
+          return {}; // an earlier attempt, which got no answer, has deleted it
+        });
       }),
   });
 }

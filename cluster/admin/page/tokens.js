@@ -3,6 +3,7 @@ import { isAdmin, path, request } from "./api.js";
 import { openDialog, showSecret } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment, parseDuration, withUnit } from "./format.js";
+import { problemsAbout } from "./problems.js";
 import { action, actionsColumn, card, quiet, table } from "./widgets.js";
 
 /** @param {Values} i */
@@ -38,7 +39,7 @@ function expiry(s, t) {
 /** @param {Status} s */
 export function tokensPage(s) {
   const { all, error } = tokens(s);
-  return card(
+  const list = card(
     "tokens",
     ["Tokens ", quiet("for the web UI, the command line and the API")],
     action("Create token", () => create(s), "primary"),
@@ -57,6 +58,7 @@ export function tokensPage(s) {
         )
       : el("p", { class: "quiet empty", role: "status" }, error ? `The tokens cannot be listed: ${error}` : "Loading…"),
   );
+  return [problemsAbout(s, /^token-/), list];
 }
 
 /** @param {Status} s */

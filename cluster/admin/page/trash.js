@@ -2,6 +2,7 @@
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
 import { bytes, clade, moment } from "./format.js";
+import { tags } from "./labels.js";
 import { nameOf, of } from "./volume_actions.js";
 import { action, actionsColumn, card, clipped, facts, quiet, table, volumeHeader, volumeLink } from "./widgets.js";
 
@@ -68,7 +69,7 @@ const undelete = (v) =>
   });
 
 /** @param {Volume} v */
-const purge = (v) =>
+export const purge = (v) =>
   openDialog({
     title: `Permanently delete ${v.trash.name}`,
     verb: "Delete permanently",
@@ -103,11 +104,16 @@ export function trashCard(s) {
         "trash",
         trashed,
         [
-          { title: "Previous name", sort: (v) => v.trash.name, cell: (v) => clipped(v.trash.name) },
+          { title: "Previous name", sort: (v) => v.trash.name, cell: (v) => [clipped(v.trash.name), tags(v)] },
           { title: "Name in the trash", look: "wide", cell: (v) => volumeLink(v) },
           { title: "Address", look: "wide", cell: (v) => v.address },
-          { title: "Allocated", look: "number", sort: (v) => v.allocated_bytes, cell: (v) => bytes(v.allocated_bytes) },
-          { title: "Kept until", look: "wrap", sort: (v) => v.trash.expires_ms ?? 0, cell: keptUntil },
+          {
+            title: "Allocated",
+            look: "number wide",
+            sort: (v) => v.allocated_bytes,
+            cell: (v) => bytes(v.allocated_bytes),
+          },
+          { title: "Kept until", look: "message", sort: (v) => v.trash.expires_ms ?? 0, cell: keptUntil },
           actionsColumn(trashActions),
         ],
         { key: (v) => v.id, empty: "The trash is empty." },

@@ -1,4 +1,4 @@
-// Types that the web UI's modules share. The namespaces report, api and admin mirror the Go
+// Types that the web UI's modules share. The namespaces report, api, admin and lowlevel mirror the Go
 // packages: `make lint` generates them into generated.d.ts.
 
 type Status = report.LocalStatus;
@@ -17,8 +17,15 @@ interface Field {
   name: string;
   label: Content;
   type?: string;
-  value?: string | number;
+  /** The present value. Submitting it must change nothing. */
+  value?: string | number | boolean;
   options?: string[];
+  /** Choices for a text that can also be typed. */
+  suggestions?: string[];
+  /** Turns what was typed into the value, for example by adding a time zone. */
+  complete?(text: string): string;
+  /** The flag of the command line that errors name, unless that is the field's name. */
+  flag?: string;
   optional?: boolean;
   hint?: string;
   placeholder?: string;
@@ -32,7 +39,8 @@ type Values = Record<string, any>;
 
 interface DialogSpec {
   title: string;
-  text?: Content;
+  /** A text that promises an effect must take it from the dry run, which is null until it is shown. */
+  text?: Content | ((plan: api.Result) => Content);
   /** The label of the button that makes the change. */
   verb: string;
   fields?: Field[];
@@ -83,11 +91,12 @@ interface ChartSpec {
   bars?: boolean;
 }
 
-/** The charts of the cluster, or of one volume, and their data. */
+/** The charts of the cluster, or of one volume or disk, and their data. */
 interface ChartSource {
-  volume?: number;
+  /** Identifies the page, its object and the period. */
+  key: string;
+  query: Record<string, number>;
   specs: ChartSpec[];
-  choices: [label: string, seconds: number][];
   history: Record<string, number[]>;
   fetchedMs: number;
   /** The last request for new samples failed. */
@@ -106,6 +115,8 @@ declare class uPlot {
   setLegend(at: { idx: number }, fireHook: boolean): void;
   setScale(axis: string, range: { min: number; max: number }): void;
   setSize(size: { width: number; height: number }): void;
+  select: { left: number; width: number };
+  posToVal(position: number, axis: string): number;
   destroy(): void;
 }
 

@@ -8,8 +8,9 @@ import { defragmentButton, fragmentationFact, sweepProgress } from "./defragment
 import { diskColumns } from "./disks.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, duration, latency, moment, rate, whole } from "./format.js";
+import { editLabels, labelTexts } from "./labels.js";
 import { hasNVMe, hasSAN, nvmeOf, sourcesText } from "./nvme.js";
-import { migration, problem, progress } from "./problems.js";
+import { migration, problemsAbout, progress } from "./problems.js";
 import { changeDomain } from "./racks.js";
 import { isReplica, replicateButton, replicationCard } from "./replication.js";
 import { reservationCard } from "./reservation.js";
@@ -42,15 +43,13 @@ export function volumePage(s, which) {
       el("a", { href: "#/volumes" }, "All volumes"),
       el("p", { class: "empty" }, `There is no volume ${which}.`),
     );
-  /** @param {report.Problem} p */
-  const about = (p) => `${p.key}-`.startsWith(`volume-${v.id}-`) || p.key === `replication-${v.id}`;
-  const labels = Object.entries(v.labels ?? {}).map(([key, value]) => `${key}=${value}`);
-  const findings = el(
-    "section",
-    { id: "problems" },
-    s.problems.filter(about).map((p) => problem(s, p, "problem")),
-    s.notices.filter(about).map((p) => problem(s, p, "notice")),
+  const address = new RegExp(`(^|[ (])${v.address.replace(".", "\\.")}\\b`);
+  const findings = problemsAbout(
+    s,
+    new RegExp(`^(volume|replication|replication-lifetime)-${v.id}(-|$)`),
+    (p) => address.test(p.what) || (p.key.startsWith("backup-") && p.key.includes(`-volume-${v.id}-`)),
   );
+  const labels = labelTexts(v);
   if (v.trash) return [trashedSummary(v), findings, inProgress(s, v), disks(s, v)];
   return [
     volumeHeader(
@@ -66,6 +65,7 @@ export function volumePage(s, which) {
         action("Clone", () => clone(s, v)),
         replicateButton(s, v),
         action("Rename", () => change.rename(v)),
+        action("Labels", () => editLabels(v)),
         action("Hand off", () => change.handOff(s, v)),
         action(v.protected ? "Unprotect" : "Protect", () => toggleProtection(v)),
         action("Delete", () => change.deleteVolume(v), "plain danger"),
@@ -85,7 +85,7 @@ export function volumePage(s, which) {
     replicationCard(v),
     originCard(s, v),
     connectCard(s, v),
-    volumeCharts(v),
+    volumeCharts(s, v),
     snapshots(s, v),
     backupsCard(v),
     clonesCard(s, v),
@@ -233,10 +233,11 @@ function snapshots(s, v) {
   const { all, usage, error } = snapshotList(v);
   /** @param {api.Snapshot} x */
   const frees = (x) => usage?.snapshots.find((u) => u.id === x.id)?.frees_bytes;
-  const kept = change.keptText(v.room?.schedule);
+  const [kept, ruled] = [v.room?.schedule, v.room?.schedule_by_rules].map(change.keptText);
+  const schedules = [kept && `the schedule keeps ${kept}`, ruled && `schedules for many volumes keep ${ruled}`];
   return card(
     "snapshots",
-    ["Snapshots ", quiet(kept ? `the schedule keeps ${kept}` : "no schedule")],
+    ["Snapshots ", quiet(schedules.filter(Boolean).join("; ") || "no schedule")],
     !isReplica(v) && [
       action("Schedule", () => change.schedule(v)),
       action("Take snapshot", () => change.snapshot(v), "primary"),
@@ -336,7 +337,7 @@ function hosts(s, v) {
   };
   return card(
     "hosts",
-    ["Hosts ", quiet(who[v.access])],
+    ["Hosts ", quiet(who[v.access], v.shared && "; shared")],
     action("Attach", () => change.attach(s, v), "primary"),
     table(
       "volume-hosts",

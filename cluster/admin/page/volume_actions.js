@@ -7,7 +7,7 @@ import { bytes, clade, count, moment, parseSize } from "./format.js";
 import { hasNVMe, hasSAN, nvmeOf } from "./nvme.js";
 import { domainFields, domainOf } from "./racks.js";
 
-export const periods = /** @type {const} */ (["hourly", "daily", "weekly"]);
+export const periods = /** @type {const} */ (["hourly", "daily", "weekly", "monthly"]);
 
 /** @param {Volume} v @param {...string} rest */
 export const of = (v, ...rest) => path("volumes", `id:${v.id}`, ...rest);
@@ -66,7 +66,7 @@ const transportFields = (s) =>
 
 /** @param {Status} s @returns {Field[]} */
 export function accessFields(s) {
-  const hosts = { name: "hosts", label: "Attach to hosts", optional: true, placeholder: "web1, web2" };
+  const hosts = { name: "hosts", flag: "attach", label: "Attach to hosts", optional: true, placeholder: "web1, web2" };
   if (!hasSAN(s)) return [{ ...hosts, hint: "Only attached hosts can use a volume." }, ...transportFields(s)];
   const hint = `open admits every AoE host. The cluster's default is ${s.default_access ?? "open"}.`;
   return [
@@ -102,15 +102,6 @@ export function accessFlags(i) {
   ];
 }
 
-/**
- * accessWarning completes the text of a dialog that makes a volume from another one.
- * @param {Volume} source
- */
-export const accessWarning = (source) =>
-  source.access === "open"
-    ? ""
-    : " Warning: the source is restricted, and the new volume does not inherit that. Choose its access below.";
-
 /** @param {Status} s */
 export const createVolume = (s) =>
   openDialog({
@@ -118,7 +109,7 @@ export const createVolume = (s) =>
     verb: "Create",
     fields: [
       { name: "name", label: "Name" },
-      { name: "size", label: "Size", value: "100GiB", hint: "GiB and TiB are powers of 1024, G and T powers of 1000." },
+      { name: "size", label: "Size", value: "100GiB", hint: "G and GiB are powers of 1024, GB of 1000." },
       {
         name: "layout",
         label: "Layout",
@@ -129,12 +120,7 @@ export const createVolume = (s) =>
       ...domainFields(s),
       ...classFields(s),
       { name: "thin", type: "checkbox", label: "Thin provisioning: allocate space as data is written" },
-      {
-        name: "strict",
-        label: "Strict",
-        options: ["default", "on", "off"],
-        hint: `${strictText} The cluster's default is ${s.default_strict ? "on" : "off"}.`,
-      },
+      { name: "strict", label: "Strict", options: ["default", "on", "off"], hint: strictText },
       ...accessFields(s),
     ],
     cli: (i) =>
@@ -171,7 +157,7 @@ export const copySnapshot = (s, v, x) =>
   openDialog({
     title: `Copy ${x.name} to a new volume`,
     verb: "Copy",
-    text: "The new volume is a full, independent copy. The copy continues if you leave this page." + accessWarning(v),
+    text: "The new volume is a full, independent copy. The copy continues if you leave this page.",
     fields: [{ name: "name", label: "Name of the new volume" }, ...classFields(s), ...accessFields(s)],
     cli: (i) => clade("volume", "create", i.name || "NAME", "--from", ref(v, x), classFlags(i), accessFlags(i)),
     run: (i) =>
@@ -280,6 +266,19 @@ export function handOff(s, v) {
   });
 }
 
+/**
+ * deletionText promises the trash only if the dry run does, for each of its volumes.
+ * @param {api.Result} plan
+ */
+export function deletionText(plan) {
+  if (!plan) return "";
+  const deletions = plan.effects.filter((text) => text.startsWith("Volume "));
+  if (!deletions.every((text) => text.includes("will be moved to the trash"))) return "This cannot be undone.";
+  return deletions.length > 1
+    ? "You can undelete them while they are in the trash."
+    : "You can undelete it while it is in the trash.";
+}
+
 /** @param {Volume} v */
 export const deleteVolume = (v) =>
   openDialog({
@@ -287,11 +286,13 @@ export const deleteVolume = (v) =>
     verb: "Delete volume",
     dryRun: true,
     confirm: nameOf(v),
-    text: v.trash_seconds ? "You can undelete it while it is in the trash." : "This cannot be undone.",
+    text: deletionText,
     force: "Delete the volume although it is in use",
     cli: (i) => clade("volume", "delete", v.address, force(i)),
     run: async (i, dry) => {
-      const result = await request("DELETE", of(v), { query: { force: i.force, dry_run: dry } });
+      const result = await request("DELETE", of(v), {
+        query: { force: i.force, dry_run: dry, delete_snapshots: true },
+      });
       if (!dry) location.hash = "#/volumes";
       return result;
     },
@@ -314,27 +315,42 @@ export const keptText = (now) =>
 export const scheduleFields = (now) => [
   ...periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p])),
   timezoneField(now?.timezone),
+  {
+    name: "when_full",
+    label: "When the disks are full",
+    options: ["wait", "delete"],
+    value: now?.delete_when_full ? "delete" : "wait",
+    hint: "wait: writes wait for space. delete: scheduled snapshots and recovery points are deleted.",
+  },
 ];
 /** @param {string} [value] @returns {Field} */
-export const timezoneField = (value) => ({
-  name: "timezone",
-  label: "Time zone",
-  value,
-  optional: true,
-  placeholder: "UTC",
-  hint: `This browser is in ${new Intl.DateTimeFormat().resolvedOptions().timeZone}.`,
-});
+export function timezoneField(value) {
+  const own = new Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const zones = [...new Set([own, "UTC", ...Intl.supportedValuesOf("timeZone")])];
+  /** A browser lists only one name of each zone, so any other gets the usual capitals. */
+  const capitalized = (/** @type {string} */ text) => text.replace(/(?<=^|[/_])[a-z]/g, (c) => c.toUpperCase());
+  return {
+    name: "timezone",
+    label: "Time zone",
+    value,
+    optional: true,
+    placeholder: "UTC",
+    suggestions: zones,
+    complete: (text) => zones.find((zone) => zone.toLowerCase() === text.toLowerCase()) ?? capitalized(text),
+    hint: `This browser is in ${own}.`,
+  };
+}
 /** @param {Values} i @param {{timezone?: string}} [now] */
 export const timezoneFlags = (i, now) => (i.timezone || now?.timezone ? ["--timezone", i.timezone || "UTC"] : []);
 /** @param {Values} i @param {api.Schedule} [now] */
 export const scheduleFlags = (i, now) =>
-  periods.some((p) => Number(i[p]))
-    ? [...periods.flatMap((p) => [`--${p}`, i[p] || 0]), ...timezoneFlags(i, now)]
+  periods.some((p) => Number(i[p])) || i.when_full === "delete"
+    ? [...periods.flatMap((p) => [`--${p}`, i[p] || 0]), ...timezoneFlags(i, now), "--when-full", i.when_full]
     : "--off";
-/** @param {Values} i @param {api.Schedule} [now] */
-export const scheduleOf = (i, now) => ({
+/** @param {Values} i */
+export const scheduleOf = (i) => ({
   ...Object.fromEntries(periods.map((p) => [p, Number(i[p])])),
-  wait: now?.wait && periods.some((p) => Number(i[p])),
+  delete_when_full: i.when_full === "delete" || undefined,
   timezone: i.timezone || undefined,
 });
 
@@ -358,8 +374,8 @@ export function schedule(v) {
     text: "Enter how many snapshots of each kind to keep. Scheduled snapshots beyond these numbers are deleted.",
     fields: scheduleFields(now),
     cli: (i) => clade("snapshot", "schedule", v.address, scheduleFlags(i, now)),
-    guard: (i) => lossOf(of(v, "schedule", "dry-run"), scheduleOf(i, now)),
-    run: (i) => request("PUT", of(v, "schedule"), { body: scheduleOf(i, now) }),
+    guard: (i) => lossOf(of(v, "schedule", "dry-run"), scheduleOf(i)),
+    run: (i) => request("PUT", of(v, "schedule"), { body: scheduleOf(i) }),
   });
 }
 
@@ -418,11 +434,13 @@ export const unexport = (v, x) =>
 
 /** @param {Status} s @param {Volume} v */
 export function attach(s, v) {
+  const sharedText = "Shared: the hosts coordinate their writes, as in a cluster file system";
   const options = s.hosts.map((h) => h.name).filter((name) => !v.attached?.includes(name));
   /** @type {Field[]} */
   const fields = [
     { name: "host", label: "Host", options, value: options[0] },
     ...(hasSAN(s) ? transportFields(s) : []),
+    ...(v.attached?.length && !v.shared ? [{ name: "shared", type: "checkbox", label: sharedText }] : []),
   ];
   /** @param {Values} i */
   const nvme = (i) => i.nvme || !hasSAN(s);
@@ -434,8 +452,10 @@ export function attach(s, v) {
       ? "Only attached hosts can read and write the volume."
       : "There is no host to attach. Add one on the Hosts page first.",
     fields,
-    cli: (i) => clade("volume", "attach", v.address, i.host || "HOST", nvme(i) && "--nvme", force(i)),
-    run: (i) => request("PUT", of(v, "attachments", i.host), { query: { nvme: nvme(i), force: i.force } }),
+    cli: (i) =>
+      clade("volume", "attach", v.address, i.host || "HOST", nvme(i) && "--nvme", i.shared && "--shared", force(i)),
+    run: (i) =>
+      request("PUT", of(v, "attachments", i.host), { query: { nvme: nvme(i), shared: i.shared, force: i.force } }),
   });
 }
 

@@ -3,6 +3,7 @@ import { isAdmin } from "./api.js";
 import { dependsOnParent } from "./clones.js";
 import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
+import { tags } from "./labels.js";
 import { selectColumn, selectionTools } from "./selection.js";
 import { classesMatter } from "./classes.js";
 import { trashCard } from "./trash.js";
@@ -14,8 +15,8 @@ import {
   command,
   groupLink,
   healthBadge,
-  matching,
   none,
+  pageOf,
   quiet,
   search,
   severity,
@@ -87,7 +88,7 @@ const claimColumn = {
 
 /** @param {Status} s @returns {Column<Volume>[]} */
 const nameColumns = (s) => [
-  { title: "Name", overview: true, sort: (v) => v.name, cell: (v) => volumeLink(v) },
+  { title: "Name", overview: true, sort: (v) => v.name, cell: (v) => [volumeLink(v), tags(v)] },
   ...(s.volumes.some(claim) ? [claimColumn] : []),
   { title: "Address", overview: true, look: "wide", sort: (v) => addressRank(v), cell: (v) => v.address },
 ];
@@ -157,18 +158,17 @@ const detailColumns = (s) => [
   s.volumes.some(dependsOnParent) && parentColumn,
 ];
 
-/** @param {Volume} v */
+/**
+ * searchText has only what the chosen columns show, so that it is clear why a volume matches.
+ * @param {Volume} v
+ */
 const searchText = (v) => [
   v.name,
   v.address,
-  v.health,
-  v.layout,
-  kind(v),
-  v.owner_name,
-  ...(v.attached ?? []),
-  v.group,
   claim(v),
+  v.protected ? "protected" : "",
   ...Object.entries(v.labels ?? {}),
+  ...(showsDetails("volumes") ? [...(v.attached ?? []), v.group] : [v.health, v.layout, kind(v), v.owner_name]),
 ];
 
 /** @param {Volume} v */
@@ -177,21 +177,23 @@ const addressRank = (v) => parseInt(v.address.slice(1)) * 256 + Number(v.address
 /** @param {Status} s */
 export function volumesPage(s) {
   const volumes = s.volumes.filter((v) => !v.trash).toSorted((a, b) => addressRank(a) - addressRank(b));
+  const columns = /** @type {Column<Volume>[]} */ (
+    (showsDetails("volumes") ? detailColumns(s) : volumeColumns(s)).filter(Boolean)
+  );
   const list = card(
     "volumes",
     ["Volumes ", quiet(String(volumes.length))],
     [
       viewSwitch("volumes"),
       search("volumes", "Search volumes"),
-      selectionTools(matching("volumes", volumes, searchText)),
+      selectionTools(pageOf("volumes", volumes, columns, searchText).rows),
       action("Create volume", () => createVolume(s), "primary"),
     ],
-    table(
-      "volumes",
-      volumes,
-      [isAdmin() && selectColumn, ...(showsDetails("volumes") ? detailColumns(s) : volumeColumns(s))],
-      { key: (v) => v.address, empty: noVolumes(), text: searchText },
-    ),
+    table("volumes", volumes, [isAdmin() && selectColumn, ...columns], {
+      key: (v) => v.address,
+      empty: noVolumes(),
+      text: searchText,
+    }),
   );
   return [list, trashCard(s)];
 }

@@ -1,6 +1,7 @@
 // Parts that several pages use.
 import { isAdmin } from "./api.js";
 import { el, redraw } from "./dom.js";
+import { moment } from "./format.js";
 
 /** @type {Record<string, string>} */
 const tones = {
@@ -12,6 +13,7 @@ const tones = {
   ok: "good",
   open: "good",
   degraded: "warn",
+  suspect: "warn",
   booting: "warn",
   partial: "warn",
   opening: "warn",
@@ -77,6 +79,19 @@ export const clipped = (text, look = "") => (text ? el("span", { class: `name ${
 
 /** @param {string} name */
 export const groupLink = (name) => el("a", { href: `#/groups/${name}`, class: "name", title: name }, name);
+
+/** @param {number} id */
+export const diskLink = (id) => el("a", { href: `#/disks/${id}` }, el("b", {}, String(id)));
+
+/**
+ * inLocalTime rewrites the times in a sentence of the node, which are in UTC, as all other times
+ * are shown. A time that is part of a name or a command stays.
+ * @param {string} text
+ */
+export const inLocalTime = (text) =>
+  text.replace(/(?<=\b(?:of|at|from|since|until|before|about) )\d{4}-\d\d-\d\dT[\d:]{8}Z(?![\w-])/g, (time) =>
+    Date.parse(time) ? moment(Date.parse(time)) : time,
+  );
 
 /**
  * volumeLinks lists the first few volumes by name.
@@ -229,6 +244,26 @@ export const search = (name, placeholder) =>
   });
 
 /**
+ * pageOf returns the rows that a table shows now, their position, and how many match its search.
+ * @template Row
+ * @param {string} name
+ * @param {Row[]} allRows
+ * @param {Column<Row>[]} columns
+ * @param {(row: Row) => unknown[]} text
+ */
+export function pageOf(name, allRows, columns, text) {
+  const rows = matching(name, allRows, text);
+  const order = orders.get(name);
+  const by = columns.find((c) => c.title === order?.title)?.sort;
+  /** @param {any} a @param {any} b */
+  const compare = (a, b) => (typeof a === "number" ? a - b : collator.compare(a, b));
+  if (by) rows.sort((a, b) => order.direction * compare(by(a), by(b)));
+  const lastPage = Math.floor(Math.max(rows.length - 1, 0) / pageRows) * pageRows;
+  const from = Math.min(offsets.get(name) ?? 0, lastPage);
+  return { rows: rows.slice(from, from + pageRows), from, matches: rows.length };
+}
+
+/**
  * table shows rows, filtered by search(name) and sorted by the column that the user chose.
  * @template Row
  * @param {string} name
@@ -240,18 +275,11 @@ export function table(name, allRows, allColumns, options) {
   const { key, text, empty } = options;
   if (!allRows.length) return el("p", { class: "quiet empty" }, empty);
   const columns = /** @type {Column<Row>[]} */ (allColumns.filter(Boolean));
-  const rows = matching(name, allRows, text);
-  const order = orders.get(name);
-  const by = columns.find((c) => c.title === order?.title)?.sort;
-  /** @param {any} a @param {any} b */
-  const compare = (a, b) => (typeof a === "number" ? a - b : collator.compare(a, b));
-  if (by) rows.sort((a, b) => order.direction * compare(by(a), by(b)));
-  const lastPage = Math.floor(Math.max(rows.length - 1, 0) / pageRows) * pageRows;
-  const from = Math.min(offsets.get(name) ?? 0, lastPage);
+  const { rows, from, matches } = pageOf(name, allRows, columns, text);
   return el(
     "div",
     { class: "scroll" },
-    rows.length > pageRows && pager(name, from, rows.length),
+    matches > pageRows && pager(name, from, matches),
     el(
       "table",
       { "data-table": name },
@@ -267,7 +295,7 @@ export function table(name, allRows, allColumns, options) {
       el(
         "tbody",
         {},
-        rows.slice(from, from + pageRows).map((row) =>
+        rows.map((row) =>
           el(
             "tr",
             { "data-key": key(row) },
@@ -277,7 +305,7 @@ export function table(name, allRows, allColumns, options) {
       ),
     ),
     Boolean(text && queries.get(name)?.trim()) &&
-      el("p", { class: "quiet empty", role: "status" }, `${rows.length} of ${allRows.length} match`),
+      el("p", { class: "quiet empty", role: "status" }, `${matches} of ${allRows.length} match`),
   );
 }
 
@@ -306,21 +334,21 @@ function pager(name, from, count) {
 }
 
 /**
- * matching returns the rows of a table that its search shows. A word matches any part of a text,
- * but only a whole label: its key, its value, or key=value. So env=test never selects env=test2.
+ * matching returns the rows of a table that its search shows. A word matches any part of a text
+ * or a label, in any case. Only key=value must match whole, so env=test never selects env=test2.
  * @template Row
  * @param {string} name
  * @param {Row[]} rows
  * @param {(row: Row) => unknown[]} text
  */
-export function matching(name, rows, text) {
+function matching(name, rows, text) {
   /** @type {string[]} */
-  const words = ((text && queries.get(name)) || "").split(/\s+/).filter(Boolean);
+  const words = ((text && queries.get(name)) || "").toLowerCase().split(/\s+/).filter(Boolean);
   /** @param {unknown} field a text, or a label as [key, value] @param {string} word */
   const matches = (field, word) =>
-    Array.isArray(field)
-      ? field.includes(word) || field.join("=") === word
-      : `${field ?? ""}`.toLowerCase().includes(word.toLowerCase());
+    Array.isArray(field) && word.includes("=")
+      ? field.join("=").toLowerCase() === word
+      : [field ?? ""].flat().some((part) => `${part}`.toLowerCase().includes(word));
   return rows.filter((row) => words.every((word) => text(row).some((field) => matches(field, word))));
 }
 

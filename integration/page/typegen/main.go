@@ -10,6 +10,7 @@ import (
 	"strings"
 
 	"clade/cluster/admin"
+	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
@@ -17,7 +18,8 @@ import (
 
 func main() {
 	d := declarations{}
-	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, api.Snapshot{}, api.GroupSnapshot{},
+	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, lowlevel.Top{}, lowlevel.Trend{},
+		api.Snapshot{}, api.GroupSnapshot{},
 		api.DiskCandidates{}, api.Result{}, api.Host{}, api.BackupSchedule{}, api.BackupListing{},
 		api.Alerts{}, api.AlertsUpdate{}, api.AlertTest{},
 		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}, api.Token{}, wire.SnapshotReply{}} {
