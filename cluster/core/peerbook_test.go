@@ -24,7 +24,7 @@ func (r *rig) lastHeartbeat(to raid.NodeID) (hb *wire.Heartbeat) {
 
 func (r *rig) restartPeer(id raid.NodeID) {
 	r.t.Helper()
-	r.must(&membership.NodeBoot{Node: id, Term: r.n.State().Node(id).Term, Proof: true,
+	r.must(&membership.NodeBoot{Node: id, Term: r.n.State().Node(id).Term, Proof: true, Physical: true,
 		Info: statetest.Info(int(id), membership.MaxFeatureLevel)})
 }
 

@@ -69,7 +69,7 @@ func TestWhichRepeatedWritesOfPlan9AreStray(t *testing.T) {
 		"a piece with other data": {2, 2, func(n *node) { n.skip(60 * second) }, silence},
 		"at the next owner": {2, 2, func(n *node) {
 			reports := n.fr.Clients.Reports(n.fr.now)
-			n.play("old upgraded")
+			n.fr.Clients = Clients{vols: n.fr.Clients.vols}
 			n.fr.Clients.Reported(n.fr.now, reports)
 		}, silence},
 		"a retransmission":   {2, 1, func(*node) {}, success},
