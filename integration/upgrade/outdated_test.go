@@ -1,0 +1,73 @@
+package upgrade
+
+import (
+	"slices"
+	"strings"
+	"testing"
+
+	"clade/integration/need"
+	"clade/membership"
+)
+
+// waitsFor returns a check that a cluster serves nothing, and waits for the given nodes.
+func waitsFor(nodes string) func(*status) bool {
+	return func(s *status) bool {
+		named := func(p advice) bool { return p.Key == "outdated" && strings.HasSuffix(p.What, "waits for "+nodes) }
+		return s.up() == 2 && s.Level < membership.MinServingLevel && slices.ContainsFunc(s.Problems, named)
+	}
+}
+
+// These are the clusters without keys, and the newest ones that are too old to serve.
+func outdatedClusters() []storedCluster {
+	return []storedCluster{storedClusters()[0], storedClusters()[7]}
+}
+
+func TestAnOutdatedClusterServesOnlyWhenAllNodesAreUpgraded(t *testing.T) {
+	t.Parallel()
+	for _, c := range outdatedClusters() {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s, now := unpack(t, c), need.Clade(t)
+			n1, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
+			n1.start(now)
+			n2.start(now)
+			n1.await(now, "waiting for n3", waitsFor("n3"))
+			n1.refused("only when all nodes", now, "volume", "grow", "thick", "--size", "2MiB")
+			if _, err := s.initiator(now, nil, "read", "e1.1", "--timeout", "1s"); err == nil {
+				t.Error("a volume is served")
+			}
+			n2.stop()
+			n2.start(now)
+			n3.start(now)
+			s.awaitAll(now)
+			s.expectVolumes(now, c)
+		})
+	}
+}
+
+// n1 was stopped first, so the disks of the other nodes are in sync.
+func TestAnOutdatedClusterContinuesWithoutALostNode(t *testing.T) {
+	t.Parallel()
+	for _, c := range outdatedClusters() {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s, now := unpack(t, c), need.Clade(t)
+			n4, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
+			n3.start(now)
+			n2.start(now)
+			n2.await(now, "waiting for n1", waitsFor("n1"))
+			member := n2.addr
+			if membership.CapKeys.At(c.creator.level) {
+				member = n2.invite(now)
+			}
+			n4.dir, n4.addr = n4.dir+"-new", "127.0.0.4:7770"
+			n4.must(now, "join", member, "--node", "n4", "--machine", "n4", "--advertise", n4.addr, "--san", "san1")
+			n4.start(now)
+			n4.await(now, "up", func(s *status) bool { return s.up() == 3 })
+			n4.must(now, "disk", "replace", "1", "/srv/n4.disk", "--size", "128MiB", "--yes")
+			n2.must(now, "node", "remove", "n1", "--yes")
+			s.awaitAll(now)
+			s.expectVolumes(now, c)
+		})
+	}
+}
