@@ -9,9 +9,9 @@ import (
 	"clade/membership"
 )
 
-// raiseOutdated raises a cluster of an old release to the lowest feature level at which this release
-// serves, as soon as all nodes know that level. Every node does so, because the leader may run an
-// older release. The change is one Raft command, so a crash cannot leave it half done.
+// raiseOutdated raises a cluster of an old release to the lowest feature level at which this
+// release serves, as soon as all nodes know that level. Every node does so, because the leader may
+// run an older release. The change is one Raft command, so a crash cannot leave it half done.
 func (r *Runtime) raiseOutdated(ctx context.Context) {
 	const level = membership.MinServingLevel
 	for {

@@ -19,8 +19,8 @@ func (u *upgrading) clade(ctx context.Context, line string) (string, error) {
 	return u.o.Lab.Run(ctx, 0, append(strings.Fields(line), "--dir", u.o.Lab.DataDir("n1")))
 }
 
-// snapshotWithPreviousRelease takes a snapshot with the previous release, and overwrites the volume.
-// The new release must find both versions of the data in the old block map.
+// snapshotWithPreviousRelease takes a snapshot with the previous release, and overwrites the
+// volume. The new release must find both versions of the data in the old block map.
 func (u *upgrading) snapshotWithPreviousRelease(ctx context.Context) error {
 	if err := run("", u.before, "snapshot", "create", "e7.4", "old", "--dir", u.o.Lab.DataDir("n1")); err != nil {
 		return err

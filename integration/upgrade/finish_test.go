@@ -8,8 +8,8 @@ import (
 	"clade/membership"
 )
 
-// TestLevelWaitsForFinish performs a rolling upgrade from each of the last two releases. Until the upgrade
-// is finished, every node can be downgraded.
+// TestLevelWaitsForFinish performs a rolling upgrade from the last two releases. Until the
+// upgrade is finished, every node can be downgraded.
 func TestLevelWaitsForFinish(t *testing.T) {
 	t.Parallel()
 	for _, r := range rolling {

@@ -35,7 +35,7 @@ func programs(t testing.TB, release func() (string, error)) (before, now string)
 	return fromHistory(t, release), need.Clade(t)
 }
 
-// TestPreviousReleasesBuild also fills the cache. CI runs it early, so that no lab waits for a build.
+// TestPreviousReleasesBuild also fills the cache. CI runs it early, so that no lab waits.
 func TestPreviousReleasesBuild(t *testing.T) {
 	t.Parallel()
 	for _, r := range rolling {

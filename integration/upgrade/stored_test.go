@@ -87,7 +87,7 @@ func TestStoredClustersOpen(t *testing.T) {
 	}
 }
 
-// TestStoredClustersCanBeRecovered recovers each cluster on one machine, without its data directories.
+// TestStoredClustersCanBeRecovered recovers each cluster on one machine, from its disks.
 func TestStoredClustersCanBeRecovered(t *testing.T) {
 	t.Parallel()
 	for _, c := range storedClusters() {
