@@ -20,8 +20,8 @@ type settling struct {
 // RecordFills makes migrations wait for their copies to settle: the cluster has feature level 17.
 func (o *Owner) RecordFills() { o.lists.fills = true }
 
-// copiedCommand returns the report that n regions are full, or that fewer are while the copy settles.
-// ok is false if Raft knows that already.
+// copiedCommand returns the report that n regions are full, or that fewer are while the copy
+// settles. ok is false if Raft knows that already.
 func (o *Owner) copiedCommand(n uint32) (c raid.VolumeCommand, ok bool) {
 	c = raid.VolumeCommand{Kind: raid.CmdCopied, Copied: n}
 	s := &o.migration.settling
@@ -57,7 +57,8 @@ func (o *Owner) needsSources() bool {
 	}
 	after := v.Clone()
 	after.Exchange()
-	after.Members = nil                                    // they include the sources, which EveryExtentKeeps would count
+	// The members include the sources, which EveryExtentKeeps would count.
+	after.Members = nil
 	written := o.next > o.end+1 || len(o.queue.writes) > 0 // in this epoch
 	return written || !after.EveryExtentKeeps(settled)
 }

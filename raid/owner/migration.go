@@ -31,8 +31,8 @@ import (
 //     was copied (T1).
 //   - The progress in Raft, Volume.Copied, counts only regions whose Fill was acknowledged. The
 //     next owner continues there, and a Fill in flight may be lost (T2).
-//   - There is no cutover before all regions are copied (T3), nor while the volume depends on a copy
-//     that a volatile cache may lose (cutover.go).
+//   - There is no cutover before all regions are copied (T3), nor while the volume depends on a
+//     copy that a volatile cache may lose (cutover.go).
 //   - A disk that has missed batches resyncs its destination shards like its other shards (T4).
 //   - A region that cannot be read or reconstructed is retried forever, and its source stays.
 //     Nothing is marked as lost in order to finish. No migration is cancelled while the volume has

@@ -82,7 +82,8 @@ func (r diskReport) leftJustBefore(newest *raid.InSyncList) bool {
 }
 
 // lostOnlyLaterEpochs reports whether a damaged disk is complete up to its commit point. It counts
-// as damaged because it lacks the fence of a later epoch, and no disk knows of a batch that it lacks.
+// as damaged because it lacks the fence of a later epoch, and no disk knows of a batch that
+// it lacks.
 func lostOnlyLaterEpochs(v *raid.Volume, reports []diskReport, r diskReport) bool {
 	list := r.rep.InSyncList
 	if r.rep.Start >= v.Member(r.disk).Since || list == nil || list.Epoch != r.rep.Start || !list.In.Has(r.disk) {

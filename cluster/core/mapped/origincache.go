@@ -109,7 +109,7 @@ func (c *originCache) join(nowNs int64, id originID, f *wire.Fetch) bool {
 	return true
 }
 
-// arrive caches the reply to a fetch that join has seen, and returns the clones that have joined it.
+// arrive caches the reply to a fetch that join has seen, and returns the clones that joined it.
 func (c *originCache) arrive(id originID, r *wire.Fetched) (waiting []raid.VolumeID) {
 	key := originRange{id, r.From, r.To}
 	x := c.flights[key]
