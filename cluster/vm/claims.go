@@ -43,8 +43,8 @@ type Claim struct {
 	NGUID  string `json:"nguid,omitempty"`
 	Device string `json:"device,omitempty"` // where Link points
 
-	// Attached is set if this machine has made the attachment, or has connected to it. Otherwise the
-	// attachment may belong to a cloned machine with the same NQN, which a release must not fence.
+	// Attached is set if this machine has made the attachment, or has connected to it. Otherwise
+	// it may belong to a cloned machine with the same NQN, which a release must not fence.
 	Attached bool `json:"attached,omitempty"`
 }
 

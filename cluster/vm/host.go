@@ -28,7 +28,7 @@ type Devices interface {
 	Disconnect(ctx context.Context, nguid string) error
 	// AwaitSize returns when the device, if there is one, has at least this size.
 	AwaitSize(ctx context.Context, nguid string, bytes uint64) error
-	// List returns the devices by NGUID. It asks the nodes over NVMe/TCP, not through the admin API.
+	// List returns the devices by NGUID. It asks the nodes over NVMe/TCP, not the admin API.
 	List(ctx context.Context) map[string]Device
 }
 
@@ -257,6 +257,7 @@ func (h *Host) Sweep(ctx context.Context, user string) error {
 func (h *Host) Works(ctx context.Context, link, volume string) bool {
 	claims, _ := h.Claims() // without them, nothing is known to work
 	return slices.ContainsFunc(claims, func(c *Claim) bool {
-		return c.Link == link && c.Device != "" && h.Devices.List(ctx)[c.NGUID] == Device{Path: c.Device, Volume: volume}
+		working := Device{Path: c.Device, Volume: volume}
+		return c.Link == link && c.Device != "" && h.Devices.List(ctx)[c.NGUID] == working
 	})
 }

@@ -30,7 +30,7 @@ var withoutDryRun = map[string][]string{
 		"volume strict", "volume default-strict", "volume protect", "volume trash",
 		"volume limit", "volume rename", "peer set", "node set", "rack prefer", "handoff"},
 	"it serves another program": {"serve", "csi", "fence", "backup agent", "initiator nbd", "host follow",
-		"host server"},
+		"host server", "libvirt", "proxmox"},
 	"it tests a scratch volume or cluster": {"bench", "initiator conformance", "initiator probe", "lab"},
 }
 

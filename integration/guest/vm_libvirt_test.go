@@ -50,9 +50,13 @@ mkdir -p etc/nvme; echo nqn.2026-01.com.example:$1 > etc/nvme/hostnqn
 printf 'auth_tcp = "none"\nhost_uuid_source = "machine-id"\n' >> etc/libvirt/libvirtd.conf
 echo $1 | md5sum | cut -c -32 > etc/machine-id
 sed -i 's,^devices {,& global_filter = ["r|/dev/disk/clade-guest/|"],' etc/lvm/lvm.conf
-systemctl --root=$PWD enable libvirtd-tcp.socket
-systemctl --root=$PWD mask ifupdown-pre libvirt-guests
-rm -rf etc/ssl/certs usr/bin/qemu-system-i386 etc/libvirt/nwfilter/* # each costs emulated CPU time
+systemctl --root=$PWD mask ifupdown-pre
+# The rest only saves emulated CPU time.
+rm -rf etc/ssl/certs usr/bin/qemu-system-i386 etc/libvirt/nwfilter/* lib/modules/*/kernel/arch/x86/kvm
+find usr/lib/udev/rules.d usr/lib/systemd/system-generators usr/lib/systemd/system/*.wants \
+	etc/systemd/system/*.wants ! -type d |
+	grep -vE 'udev-default|storage|99-systemd|fstab|journald|udevd|dbus|virt.*socket|agent|69-lvm|-dm' | xargs rm
+printf 'Storage=volatile\nReadKMsg=no\n' >> etc/systemd/journald.conf
 cd /; umount $0.mnt`
 
 // TestGuestOfLibvirt follows the manual with Debian's libvirt on two hosts. The guest verifies its
@@ -128,7 +132,7 @@ func TestGuestOfLibvirt(t *testing.T) {
 	h2.expectResumedAfter(written)
 }
 
-// hypervisors creates the volume web1 with the writer on it, and two hosts that are ready to run it.
+// hypervisors creates the volume web1 with the writer on it, and two hosts that can run it.
 func (s *site) hypervisors(page manual.Text) (_, _ *hypervisor) {
 	image := filepath.Join(s.dir, "writer")
 	_, err := output(s.t.Context(), "", "sh", "-ec", `as --32 -o $0.o testdata/writer.s
@@ -143,7 +147,8 @@ func (s *site) hypervisors(page manual.Text) (_, _ *hypervisor) {
 	}
 	token := s.clade("token create hosts --role admin")
 	disk := regexp.MustCompile(`(?s)<disk .*</disk>`).FindString(page.String())
-	setup := page.Section("libvirt").Script("libvirt-hook") + fmt.Sprintf(`
+	setup := "systemctl start basic.target networking libvirtd-tcp.socket\n"
+	setup += page.Section("libvirt").Script("libvirt-hook") + fmt.Sprintf(`
 		echo %s > /etc/clade.token
 		sed -i 's/^#export/export/; s|CLADE_API=.*|CLADE_API=%s|' /etc/libvirt/hooks/qemu.d/clade
 		echo "%s" | virsh define /dev/stdin`, token, strings.Join(addresses, ","), fmt.Sprintf(writerDomain, disk))
@@ -154,7 +159,8 @@ func (s *site) hypervisors(page manual.Text) (_, _ *hypervisor) {
 		own := &site{t: s.t, lab: s.lab, dir: filepath.Join(s.dir, h.name)}
 		must(s.t, os.Mkdir(own.dir, 0o700))
 		h.installed = own.install("libvirt-daemon-system", "libvirt-clients", "qemu-system-x86")
-		_, err := output(s.t.Context(), "", "unshare", "--mount", "sh", "-ec", prepareHypervisor, h.disk, h.name, h.address)
+		_, err := output(s.t.Context(), "", "unshare", "--mount", "sh", "-ec", prepareHypervisor,
+			h.disk, h.name, h.address)
 		must(s.t, err)
 		s.clade(fmt.Sprintf("host add %s --nqn nqn.2026-01.com.example:%[1]s --no-auth --from %s", h.name, h.address))
 		s.t.Cleanup(h.logEvidence)
@@ -173,9 +179,10 @@ func (s *site) hypervisors(page manual.Text) (_, _ *hypervisor) {
 func (h *hypervisor) powerOn(setup string) (err error) {
 	h.m, err = Boot(within(h.t, 20*time.Minute), Spec{Image: &h.system.Image, Dir: h.dir, Name: h.name,
 		Space: h.lab.RouterNamespace(), Nics: []Nic{{lab.HostBridge, 9000}}, MiB: 1536,
-		Disk: "cache=unsafe,file=" + h.disk, Append: fewerKernelTasks + " " + LeanArgs(hostClock())})
+		Disk:   "cache=unsafe,file=" + h.disk,
+		Append: "systemd.unit=basic.target " + fewerKernelTasks + " " + LeanArgs(hostClock())})
 	if err == nil {
-		_, err = h.m.Run(within(h.t, 20*time.Minute), "until systemctl is-active multi-user.target; do sleep 5; done\n"+setup)
+		_, err = h.m.Run(within(h.t, 20*time.Minute), setup)
 	}
 	return err
 }
@@ -233,5 +240,6 @@ func (h *hypervisor) growAndPlug(page manual.Text) {
 	// Only an operating system can confirm that a virtio disk is gone, so the disk is on SCSI.
 	h.sh(api + steps.With("vdb", "sdb").Script("attach-disk"))
 	h.sh(api + "clade libvirt web1 unplug data 2>&1 | grep 'is open in'")
-	h.sh(api + steps.With("vdb", "sdb").Script("detach-disk") + "; " + steps.Script("unplug") + "; [ ! -L /dev/clade/data ]")
+	h.sh(api + steps.With("vdb", "sdb").Script("detach-disk") + "; " + steps.Script("unplug"))
+	h.sh("[ ! -L /dev/clade/data ]")
 }

@@ -54,10 +54,8 @@ func TestTheManualGetsAFileBackFromAGuestsDisk(t *testing.T) {
 	must(t, server.Start())
 	device, err := bufio.NewReader(printed).ReadString('\n')
 	must(t, err)
-	steps := page.With("/dev/nbd0", strings.TrimSpace(device), "/mnt/old", "old").Script("losetup")
-	// A container's /dev may not show new devices, and a failure must not leave the loop device.
-	const around = `mount -t devtmpfs none /dev; trap '[ -z "$disk" ] || losetup --detach $disk' EXIT` + "\n"
-	if err := shell(around + steps + "\ndisk=; grep -x web1 hostname").Run(); err != nil {
+	steps := page.With("/dev/nbd0", strings.TrimSpace(device), "/mnt/old", "old").Script("partx")
+	if err := shell(steps + "\ngrep -x web1 hostname").Run(); err != nil {
 		t.Error(err)
 	}
 	must(t, server.Process.Signal(syscall.SIGINT))

@@ -73,7 +73,7 @@ func (g guest) noteArrival(domain io.Reader) error {
 }
 
 // arrives reports whether this start is the destination of a live migration. 'virsh migrate
-// --offline' also calls the migrate hook, but then stores the guest's definition and starts nothing.
+// --offline' also calls the migrate hook, but then only stores the guest's definition.
 func (g guest) arrives() (bool, error) {
 	note, err := os.Stat(g.arrivalFile())
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 )
 
 const (
-	// snapshotPrefix keeps Proxmox's snapshots apart from those of schedules, backups and operators:
-	// it can neither collide with one of those, nor delete one.
+	// snapshotPrefix keeps Proxmox's snapshots apart from those of schedules, backups and
+	// operators: it can neither collide with one of those, nor delete one.
 	snapshotPrefix   = "pve."
 	templateSnapshot = "__base__"
 )

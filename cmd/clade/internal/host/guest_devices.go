@@ -35,8 +35,9 @@ const (
 	guestMarks    = runDir + "/guests"
 	guestRuleFile = "/run/udev/rules.d/59-clade-guests.rules"
 
-	// guestRule keeps udev from probing a guest's disk. The host would otherwise activate the guest's
-	// LVM and RAID devices, and could mistake its file systems for its own. The link is for filters.
+	// guestRule keeps udev from probing a guest's disk. The host would otherwise activate the
+	// guest's LVM and RAID devices, and could mistake the guest's file systems for its own. The
+	// link is for LVM's filter.
 	guestRule = `ACTION!="remove", SUBSYSTEM=="block", KERNEL=="nvme*", ATTRS{wwid}=="eui.*", ` +
 		`TEST=="` + guestMarks + `/$attr{wwid}", ` +
 		`ENV{UDEV_DISABLE_PERSISTENT_STORAGE_RULES_FLAG}="1", SYMLINK+="disk/clade-guest/%k"` + "\n"
