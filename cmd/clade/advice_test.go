@@ -121,6 +121,7 @@ var unfollowedAdvice = map[string][]string{
 	"TestAlertsAreSetUpAndDelivered follows it":                  {"alert set"},
 	"the problem needs a token that is weeks old":                {"token create", "token revoke"},
 	"it needs a kernel with NVMe/TCP":                            {"host connect"},
+	"it acts only when writes wait: see TestPointsGiveWayLast":   {"snapshot schedule", "group schedule"},
 	"the problem needs a third site":                             {"peer remove"},
 	"TestAVolumeJoinsAReplicatedGroup follows it":                {"group remove"},
 	"TestALostHistoryIsReportedUntilItIsAcknowledged follows it": {"backup acknowledge"},

@@ -8,7 +8,7 @@ import (
 )
 
 // The shards of a new layout hold much space for days. Pools take priority: as soon as one cannot
-// grow, writes fail and scheduled snapshots are deleted. So the layout change yields earlier, while
+// grow, writes fail, or snapshots have to give way. So the layout change yields earlier, while
 // the pool can still get parts. Each part takes a quarter of the remaining space, which gives the
 // leader time to act.
 

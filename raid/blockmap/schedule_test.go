@@ -81,8 +81,6 @@ func TestClocksThatDifferKeepTheOldSnapshots(t *testing.T) {
 	}
 }
 
-// When the disks are full, scheduled snapshots are deleted, oldest first. With Wait, one snapshot
-// older than a day is kept.
 func TestWhichSnapshotsAreExpendable(t *testing.T) {
 	var have []Snapshot
 	for i := range 5 {

@@ -35,7 +35,9 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 		return nil, err
 	}
 	want := wire.Schedule(x)
-	err = wire.CheckSchedule(want)
+	if err := wire.CheckSchedule(want); err != nil {
+		return nil, invalid("%v", err)
+	}
 	if v.IsReplica() && !want.Off() {
 		err = blockmap.ErrReplica
 	}
@@ -278,7 +280,7 @@ func (s *Service) PreviewGrowth(ctx context.Context, volume string, spec api.Gro
 	}
 	if size > v.AllocatedBytes+free {
 		result.Loss = fmt.Sprintf("%s will have %s, but the cluster has capacity for %s, and a volume "+
-			"cannot shrink. If hosts write more, scheduled snapshots are deleted, and then writes fail.", name,
+			"cannot shrink. If hosts write more, their writes fail.", name,
 			humanize.IBytes(size), estimate(ctx, "only "+humanize.IBytes(v.AllocatedBytes+free)+" of it"))
 	}
 	return result, nil

@@ -102,6 +102,8 @@ var finishBrings = map[int][]string{
 	},
 	17: {
 		"new volumes admit no host, and volumes are strict unless all nodes are physical machines",
+		"snapshot schedules for labels and for all volumes, and monthly snapshots",
+		"a salvage returns no wrong data for the old blocks of thin and snapshotted volumes",
 	},
 }
 
