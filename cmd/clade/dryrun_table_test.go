@@ -119,8 +119,8 @@ var nvmeStages = []stage{
 			refused(addWeb+"2 --replace", ""), // it is attached
 			refused("snapshot rollback db@a --yes", "POST /v1/volumes/db/snapshots/a/rollback"),
 			accepted("snapshot rollback db@a --yes --force", "POST /v1/volumes/db/snapshots/a/rollback?force=true"),
-			refused("volume delete db --yes", "DELETE /v1/volumes/db"),
-			accepted("volume delete db --yes --force", "DELETE /v1/volumes/db?force=true"),
+			refused("volume delete db --yes", "DELETE /v1/volumes/db?delete_snapshots=true"),
+			accepted("volume delete db --yes --force", "DELETE /v1/volumes/db?force=true&delete_snapshots=true"),
 			refused("group rollback vm@s --yes", "POST /v1/group-snapshots/vm@s/rollback"),
 			accepted("group rollback vm@s --yes --force", "POST /v1/group-snapshots/vm@s/rollback?force=true"),
 		}},

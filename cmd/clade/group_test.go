@@ -163,9 +163,9 @@ func groupsOverCSI(s sites) {
 		}
 		req := &spec.DeleteVolumeRequest{VolumeId: restored.GetVolume().GetVolumeId()}
 		if mode == "copy" {
-			s.expect("n1", "snapshot create "+req.VolumeId+" keep")
+			s.expect("n1", "snapshot create csi-copy keep")
 			ends(codes.FailedPrecondition, "with a manual snapshot", errorOf(controller.DeleteVolume(ctx, req)))
-			s.expect("n1", "snapshot delete --yes "+req.VolumeId+"@keep")
+			s.expect("n1", "snapshot delete --yes csi-copy@keep")
 		}
 		ends(codes.OK, "deleting the "+mode+" volume", errorOf(controller.DeleteVolume(ctx, req)))
 	}
