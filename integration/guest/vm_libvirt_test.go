@@ -242,4 +242,5 @@ func (h *hypervisor) growAndPlug(page manual.Text) {
 	h.sh(api + "clade libvirt web1 unplug data 2>&1 | grep 'is open in'")
 	h.sh(api + steps.With("vdb", "sdb").Script("detach-disk") + "; " + steps.Script("unplug"))
 	h.sh("[ ! -L /dev/clade/data ]")
+	h.clade("volume delete data --yes") // a healthy lab has only its own volumes
 }
