@@ -132,7 +132,13 @@ func (fr *Front) handle(v *Volume, r *aoe.Request, f *SANFrame) {
 		}
 		return
 	}
-	fr.openIntake(v)
+	if !v.opened {
+		// Forwarded writes are executed now, and so overtake this frame.
+		if fr.openIntake(v); v.opened && !fr.order.admits(v.ID, r, f) {
+			fr.Stats.DropOld++
+			return
+		}
+	}
 	buf := fr.tx.header(replyBytesMax(v))
 	v.target.FrameBytes = fr.Known.FrameBytes[f.Path]
 	act := v.decide(r, v.self(f.Path, r.Dst), buf)

@@ -1,6 +1,7 @@
 package front
 
 import (
+	"slices"
 	"testing"
 
 	"clade/cluster/core/wire"
@@ -57,5 +58,33 @@ func TestACopyInTheKernelDoesNotUndoAForwardedWrite(t *testing.T) {
 	}
 	if got := n.ask(n.write(8, 1, 3)); got != success {
 		t.Errorf("a later write ends with %s", got)
+	}
+}
+
+// The copy is the first frame after the owner has begun to admit, so the forwarded write is executed
+// while the copy is being taken.
+func TestACopyThatOpensTheIntakeDoesNotUndoAForwardedWrite(t *testing.T) {
+	for _, lba := range []uint64{8, 9} {
+		n := newNode(t)
+		n.moveTo(n.v, 2)
+		forwarded := n.write(8, 1, 2)
+		n.fr.Passed(2, &wire.PassedFrame{Vol: n.v.ID, Epoch: 2, Data: slices.Clone(forwarded)})
+		n.moveTo(n.v, 1)
+		for n.takeReplies(); !n.v.Owner.Admitting(); n.takeReplies() {
+			n.skip(ms)
+		}
+		if n.v.opened {
+			t.Fatal("the intake is open before the copy arrives")
+		}
+		direct := n.write(lba, 1, 1)
+		n.sendLate(direct, ms/2)
+		n.run(20 * ms)
+		n.expect("the forwarded write", forwarded, success)
+		if lba != 8 {
+			n.expect("a write of another sector", direct, success)
+		}
+		if got := n.firstByte(n.read(8)); got != 2 {
+			t.Errorf("after a write of sector %d, sector 8 holds %d", lba, got)
+		}
 	}
 }
