@@ -41,7 +41,7 @@ func TestAccessOfNewVolumes(t *testing.T) {
 		step{"volume clone c2 c4", "c4", "nobody"},
 		step{"group clone vm@b drill", "drill-db", "nobody"},
 		step{"volume create f1 --from db@a", "f1", "nobody"},
-		step{"volume import - i1 --raw --size 1MiB", "i1", "nobody"},
+		step{"volume import - i1 --raw", "i1", "nobody"},
 		step{"snapshot receive r1 --attach web", "r1", "hosts"},
 		step{"snapshot receive r2", "r2", "nobody"})
 	if disks := n.volume("volume show c3").ChosenDisks; len(disks) != 1 {
