@@ -34,8 +34,8 @@ type Access struct {
 
 	Former FormerAttachments `json:"former,omitzero"` // feature level 16
 
-	// Shared says that the volume is meant for several hosts at the same time. It outlasts a detach,
-	// so that a fenced host can return. Feature level 17.
+	// Shared says that the volume is meant for several hosts at the same time. It outlasts a
+	// detach, so that a fenced host can return. Feature level 17.
 	Shared bool `json:"shared,omitempty"`
 }
 

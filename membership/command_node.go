@@ -391,7 +391,7 @@ type SetFeatureLevel struct {
 	Level int `json:"level"`
 
 	Keys []KeyOf `json:"keys,omitempty"` // of all nodes, for the level from which on nodes are known by their keys
-	// Physical lists the nodes that no hypervisor can pause. Only the step to CapAutoStrict reads it.
+	// Physical lists the nodes without a hypervisor. Only the step to CapAutoStrict reads it.
 	Physical []raid.NodeID `json:"physical,omitempty"`
 }
 

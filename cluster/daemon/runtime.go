@@ -73,7 +73,7 @@ type Options struct {
 	// BeginTurn, if set, is called before each turn of the core loop, and its result afterwards.
 	// continues is false if another goroutine has taken over the loop meanwhile.
 	BeginTurn func() (end func(continues bool))
-	// Physical says that no hypervisor can pause the node apart from the others, whatever its CPU says.
+	// Physical says that no hypervisor can pause this node alone, whatever its CPU says.
 	Physical bool
 	// FaultSocket lets the admin API inject faults into disks.
 	FaultSocket bool

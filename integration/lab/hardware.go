@@ -16,6 +16,10 @@ import (
 
 // Hardware makes a lab resemble a real installation, together with Spec.Disks and Spec.DiskBytes.
 type Hardware struct {
+	// NotStrict gives a lab in a virtual machine the default of physical nodes. That is safe,
+	// because its nodes share one clock.
+	NotStrict bool `json:"not_strict,omitempty"`
+
 	// HardDisks gives all disks the timing of a hard disk.
 	HardDisks bool `json:"hard_disks,omitempty"`
 	// DiskIOPS and DiskRate, in bytes a second, cap each disk; 0: no cap.

@@ -12,7 +12,7 @@ import (
 )
 
 // TestReadmeWithoutTheDriver runs the README's command for the host without the module aoe,
-// until a file system is mounted. The host has no admin API, so it needs the command that it prints.
+// until a file system is mounted. Without the admin API, it needs the command that it prints.
 // integration/debian runs the README's other commands.
 func TestReadmeWithoutTheDriver(t *testing.T) {
 	t.Parallel()

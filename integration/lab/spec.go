@@ -62,10 +62,6 @@ type Spec struct {
 	NVMe  bool `json:"nvme,omitempty"`   // storage nodes serve NVMe/TCP, to hosts behind a router
 	NoSAN bool `json:"no_san,omitempty"` // implies NVMe
 
-	// NotStrict gives a lab in a virtual machine the default of physical nodes. That is safe, because
-	// its nodes share one clock.
-	NotStrict bool `json:"not_strict,omitempty"`
-
 	Hardware
 }
 

@@ -197,8 +197,8 @@ func (o *connectOptions) replace(ctx context.Context, old, d *blockdev.Device) e
 		return refusal.Refuse(refusal.Exists, disconnect,
 			"%s is connected as the volume with the serial number %q, which it no longer is", old.Address, old.Volume)
 	case old.Volume != d.Volume || (!old.Works() && !old.Resumable()):
-		// This comes first, or a refusal would cost the service. A host that has lost the same volume
-		// was fenced, and must not undo that.
+		// This comes first, or a refusal would cost the service. A host that has lost the same
+		// volume was fenced, and must not undo that.
 		if err := o.open(ctx, d, old.Volume != d.Volume); err != nil {
 			return err
 		}
