@@ -37,7 +37,8 @@ func TestAChangeMustBeTheOneThatWasConfirmed(t *testing.T) {
 			`{"size_bytes": 4194304}`},
 	} {
 		digest := n.digestOf(c.dryRun, c.body)
-		if status, text := send(c.change, c.otherBody, digest); status != 409 || !strings.Contains(text, api.CodeChanged) {
+		status, text := send(c.change, c.otherBody, digest)
+		if status != 409 || !strings.Contains(text, api.CodeChanged) {
 			t.Errorf("%s with another body: %d %s", c.change, status, text)
 		}
 		if status, text := send(c.change, c.body, digest); status >= 300 {

@@ -39,7 +39,8 @@ func TestAFillingClusterAlerts(t *testing.T) {
 				t.Fatal(err)
 			}
 		}
-		past.SetInventory(history.Inventory{Space: map[string]history.Space{"": {Allocated: uint64(80-hoursAgo) << 20}}})
+		space := history.Space{Allocated: uint64(80-hoursAgo) << 20}
+		past.SetInventory(history.Inventory{Space: map[string]history.Space{"": space}})
 	}
 	if err := past.Close(); err != nil {
 		t.Fatal(err)

@@ -49,7 +49,8 @@ func TestAnAnswerHoldsOnlyForItsQuestion(t *testing.T) {
 
 	// Neither an unrelated change nor a smaller loss is a reason to refuse.
 	run("volume clone db copy")
-	if err := asks("volume delete db copy", "volume limit log --iops 5", "snapshot delete db@monday --yes"); err != nil {
+	err := asks("volume delete db copy", "volume limit log --iops 5", "snapshot delete db@monday --yes")
+	if err != nil {
 		t.Fatal(err)
 	}
 }

@@ -231,7 +231,8 @@ func testFits(t *testing.T, b *browser) {
 		{"resync", nil, []string{"", "volumes/e7.1"}},
 		{"large", large, []string{"", "volumes", "volumes/e7.1", "hosts"}},
 		{"broken", broken, []string{"", "volumes/e7.6", "nodes", "disks", "events"}},
-		{"rotting", rotting, []string{"volumes", "disks", "disks/2", "history", "groups", "backups", "alerts", "tokens"}},
+		{"rotting", rotting,
+			[]string{"volumes", "disks", "disks/2", "history", "groups", "backups", "alerts", "tokens"}},
 		{"clones", withClones, []string{"volumes", "volumes/e7.1", "volumes/e7.3"}},
 		{"replicated", withReplication, []string{"replication", "volumes/e7.2"}},
 		{"node-down", nodeDown, []string{"", "volumes", "nodes"}},
@@ -247,7 +248,8 @@ func testFits(t *testing.T, b *browser) {
 					tablesFit(t, b, shelf.name+"/"+page)
 				}
 				b.holds(t, `[...document.querySelectorAll("td button, td.message")].every((e) =>
-					e.getBoundingClientRect().right <= innerWidth && (!e.closest("#event-log") || e.clientWidth > 250))`)
+					e.getBoundingClientRect().right <= innerWidth &&
+					(!e.closest("#event-log") || e.clientWidth > 250))`)
 			}
 		}
 	}

@@ -121,7 +121,8 @@ func (c *console) unchanged(t *testing.T, before, what string) {
 func (c *console) settings(t *testing.T) string {
 	t.Helper()
 	s := c.until(t, "the owners report", func(s *report.LocalStatus) bool {
-		return !slices.ContainsFunc(s.Volumes, func(v report.VolumeStatus) bool { return v.Space != nil && !v.Space.Known })
+		return !slices.ContainsFunc(s.Volumes,
+			func(v report.VolumeStatus) bool { return v.Space != nil && !v.Space.Known })
 	})
 	get := func(route string) []byte {
 		resp, err := http.Get(s.Page + "/v1/" + route)
@@ -134,7 +135,8 @@ func (c *console) settings(t *testing.T) string {
 	}
 	var alerts api.Alerts
 	json.Unmarshal(get("alerts"), &alerts)
-	all := []any{alerts.Mail, s.TrashSeconds, s.Hosts, string(get("backup-schedules")), string(get("backup-repositories"))}
+	all := []any{alerts.Mail, s.TrashSeconds, s.Hosts,
+		string(get("backup-schedules")), string(get("backup-repositories"))}
 	for _, v := range s.Volumes {
 		all = append(all, v.Name, v.SizeBytes, v.Layout, v.NextLayout, v.Domain, v.Class, v.Limit, v.Labels, v.Strict,
 			v.Protected, v.Attached, string(get("volumes/"+v.Address+"/schedule")))

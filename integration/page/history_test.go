@@ -22,8 +22,8 @@ func serveHistory(mux *http.ServeMux, s *report.LocalStatus) {
 		for i, v := range s.Volumes {
 			iops := 40e3 / float64(i+1)
 			top.Volumes = append(top.Volumes, lowlevel.TopVolume{ID: uint32(v.ID), Name: v.Name, Address: v.Address,
-				WriteIOPS: iops, WriteBytesPerSecond: iops * 4096, WriteLatencyNs: 2e6, PeakIOPS: 2 * iops, PeakMs: since,
-				Deleted: i == 1})
+				WriteIOPS: iops, WriteBytesPerSecond: iops * 4096, WriteLatencyNs: 2e6, PeakIOPS: 2 * iops,
+				PeakMs: since, Deleted: i == 1})
 		}
 		for _, d := range s.Disks {
 			top.Disks = append(top.Disks, lowlevel.TopDisk{ID: uint32(d.ID), Node: d.NodeName, IOPS: 900,
@@ -104,7 +104,8 @@ func testRemedies(t *testing.T, b *browser) {
 
 // BenchmarkPagesWith1000Volumes loads each page from scratch.
 func BenchmarkPagesWith1000Volumes(b *testing.B) {
-	url, tab := serveRecorded(b, func(s *report.LocalStatus) { large(s); manyVolumes(s, 1000) }, working), openBrowser(b)
+	url := serveRecorded(b, func(s *report.LocalStatus) { large(s); manyVolumes(s, 1000) }, working)
+	tab := openBrowser(b)
 	tab.newTab(b)
 	tab.open(b, url)
 	for i, page := range []string{"", "volumes", "volumes/e7.1", "groups", "nodes", "disks", "disks/1", "hosts",
@@ -113,7 +114,8 @@ func BenchmarkPagesWith1000Volumes(b *testing.B) {
 			for n := 0; b.Loop(); n++ {
 				search := fmt.Sprintf("?%d-%d", i, n)
 				tab.open(b, url+"/"+search+"#/"+page)
-				drawn := fmt.Sprintf(`location.search === %q && Boolean(document.querySelector(".page")?.offsetHeight) &&
+				drawn := fmt.Sprintf(`location.search === %q &&
+					Boolean(document.querySelector(".page")?.offsetHeight) &&
 					(%t || Boolean(document.querySelector("#busiest tbody")))`, search, page != "history")
 				for done := false; tab.eval(drawn, &done) != nil || !done; {
 					time.Sleep(5 * time.Millisecond)

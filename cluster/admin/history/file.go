@@ -108,7 +108,7 @@ func (f *file) open() (err error) {
 // checkTree panics, as bbolt does for other damage, if the pages below one form a cycle. bbolt
 // would follow a cycle until the process runs out of memory.
 func (f *file) checkTree(page uint64, seen map[uint64]bool) {
-	// A page's header has its flags at 8 and its count at 10. A branch's element has its child at 8.
+	// A page has its flags at byte 8, and its count at 10. A branch's element has its child at 8.
 	const headerBytes, elementBytes, branchFlag = 16, 16, 1
 	b := make([]byte, f.db.Info().PageSize)
 	if _, err := f.handle.ReadAt(b, int64(page)*int64(len(b))); err != nil || seen[page] {

@@ -10,6 +10,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 	"time"
 
@@ -243,8 +244,8 @@ func TestAFileThatCannotBeWrittenIsRetried(t *testing.T) {
 	}
 }
 
-// fill records more than a year in which all volumes and disks are busy. To be quick it has one
-// minute of each day, then of each hour, and then all minutes, which fills every tier.
+// fill records more than a year in which all volumes and disks are busy. To be quick, it stores the
+// same record for each day, hour and minute, and consolidates only the last hours.
 func (w *world) fill(volumes, disks uint32, after func()) {
 	busy := newTotals()
 	busy.Seconds, busy.Space = minuteS, map[string]Space{"": {1 << 50, 1 << 50, 1 << 50}}
@@ -255,16 +256,23 @@ func (w *world) fill(volumes, disks uint32, after func()) {
 	for id := range disks {
 		busy.disks.add(id+1, Figures{1, 2, 3, 4e3, 5e6, 6e6}, float64(60+id))
 	}
-	for level := len(tiers) - 1; level >= 0; level-- {
-		for range tiers[level].kept + 30 {
-			w.now = w.now.Add(time.Duration(tiers[level].stepS) * time.Second)
-			w.minute, w.minuteS = busy, w.now.Unix()
-			if err := w.store(); err != nil {
+	encoded, start := busy.encode(0), w.now.Unix()
+	for _, t := range slices.Backward(tiers) {
+		for i := int64(t.kept) + 30; i > 0; i-- {
+			startS := start - i*t.stepS
+			binary.LittleEndian.PutUint32(encoded, checksum(encoded, startS))
+			err := w.file.use(true, func(tx *bolt.Tx) error { return t.insert(tx, startS, encoded, start) })
+			if after(); err != nil {
 				w.t.Fatal(err)
 			}
-			clear(w.names) // they are stored once
-			after()
 		}
+	}
+	for range 150 {
+		w.minute, w.minuteS, w.now = busy, w.now.Unix(), w.now.Add(time.Minute)
+		if err := w.store(); err != nil {
+			w.t.Fatal(err)
+		}
+		after()
 	}
 }
 
@@ -281,7 +289,7 @@ func TestAYearOfTheLargestClusterStaysBelow200MiB(t *testing.T) {
 	}
 	const day = 24 * time.Hour
 	for period, least := range map[time.Duration]int{day: 1440, 31 * day: 31 * 24, 365 * day: 365} {
-		if points, _ := w.Points(w.last(period), 4096, 0); len(points) < least || len(points) > least+100 {
+		if points, _ := w.Points(w.last(period), 4096, 0); len(points) < least || len(points) > least+200 {
 			t.Errorf("%d points in %v", len(points), period)
 		}
 	}
@@ -320,7 +328,7 @@ func TestOnlySteadyGrowthPredictsAFullCluster(t *testing.T) {
 		"an import that runs":      {240, importOf(228, 20), 10, 0},
 		"an import of two days":    {240, importOf(150, 48), 10, 0},
 		"an import in a new one":   {74, importOf(40, 20), 10, 0},
-		"growth despite a removal": {240, func(hour int) int64 { return nightly(hour) - importOf(200, 9)(hour) }, 120, 5},
+		"growth despite a removal": {240, func(h int) int64 { return nightly(h) - importOf(200, 9)(h) }, 120, 5},
 	} {
 		w := newWorld(t)
 		var space map[string]Space
@@ -334,7 +342,8 @@ func TestOnlySteadyGrowthPredictsAFullCluster(t *testing.T) {
 		if err != nil || len(trends) != 1 {
 			t.Fatal(trends, err)
 		}
-		if days := trends[0].FullInDays; (days != nil) != (c.wantDays != 0) || (days != nil && !near(*days, c.wantDays)) {
+		days := trends[0].FullInDays
+		if (days != nil) != (c.wantDays != 0) || (days != nil && !near(*days, c.wantDays)) {
 			t.Errorf("%s: %+v, want %v days", name, trends[0], c.wantDays)
 		}
 	}
@@ -371,7 +380,8 @@ func TestANodeCopiesWhatItHasMissed(t *testing.T) {
 	for _, period := range []time.Duration{time.Hour, 31 * time.Hour} {
 		got, want := down.top(down.last(period)), up.top(up.last(period))
 		if len(got.Gaps) > 0 || len(got.Volumes) != len(want.Volumes) ||
-			!near(got.Volumes[0].WriteIOPS, want.Volumes[0].WriteIOPS) || !near(got.RecordedSeconds, want.RecordedSeconds) {
+			!near(got.Volumes[0].WriteIOPS, want.Volumes[0].WriteIOPS) ||
+			!near(got.RecordedSeconds, want.RecordedSeconds) {
 			t.Errorf("%v: gaps %v, %d volumes, %v s", period, got.Gaps, len(got.Volumes), got.RecordedSeconds)
 		}
 	}

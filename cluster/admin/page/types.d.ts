@@ -1,5 +1,5 @@
-// Types that the web UI's modules share. The namespaces report, api, admin and lowlevel mirror the Go
-// packages: `make lint` generates them into generated.d.ts.
+// Types that the web UI's modules share. The namespaces report, api, admin and lowlevel mirror the
+// Go packages: `make lint` generates them into generated.d.ts.
 
 type Status = report.LocalStatus;
 type Volume = report.VolumeStatus;
