@@ -69,15 +69,15 @@ func (f *file) use(writes bool, work func(*bolt.Tx) error) (err error) {
 	} else if err == nil {
 		err = f.db.View(work)
 	}
-	// An error of the system, such as a full disk or a lock, says nothing about the contents.
-	_, ofSystem := errors.AsType[syscall.Errno](err)
-	if err == nil || ofSystem || errors.Is(err, bolterrors.ErrTimeout) {
+	// Other errors of the system, such as a full disk, say nothing about the contents.
+	errno, ofSystem := errors.AsType[syscall.Errno](err)
+	switch {
+	case errno == syscall.EFBIG, errno == syscall.EINVAL: // a page number is garbage
+	case errors.Is(err, bolterrors.ErrMaxSizeReached), errors.Is(err, bolterrors.ErrIncompatibleValue):
+	case err == nil, ofSystem, f.db != nil, errors.Is(err, bolterrors.ErrTimeout):
 		return err
 	}
-	if f.db == nil || errors.Is(err, bolterrors.ErrMaxSizeReached) || errors.Is(err, bolterrors.ErrIncompatibleValue) {
-		return f.discard(err)
-	}
-	return err
+	return f.discard(err)
 }
 
 func (f *file) open() (err error) {
@@ -95,10 +95,10 @@ func (f *file) open() (err error) {
 	f.db.AllocSize = 1 << 20
 	return f.db.View(func(tx *bolt.Tx) error {
 		seen := map[uint64]bool{}
-		f.checkTree(uint64(tx.Cursor().Bucket().Root()), seen)
+		f.checkTree(tx, uint64(tx.Cursor().Bucket().Root()), seen)
 		return tx.ForEach(func(_ []byte, b *bolt.Bucket) error {
 			if b != nil && b.Root() != 0 { // a small bucket has no page of its own
-				f.checkTree(uint64(b.Root()), seen)
+				f.checkTree(tx, uint64(b.Root()), seen)
 			}
 			return nil
 		})
@@ -107,17 +107,20 @@ func (f *file) open() (err error) {
 
 // checkTree panics, as bbolt does for other damage, if the pages below one form a cycle. bbolt
 // would follow a cycle until the process runs out of memory.
-func (f *file) checkTree(page uint64, seen map[uint64]bool) {
+func (f *file) checkTree(tx *bolt.Tx, page uint64, seen map[uint64]bool) {
 	// A page has its flags at byte 8, and its count at 10. A branch's element has its child at 8.
 	const headerBytes, elementBytes, branchFlag = 16, 16, 1
 	b := make([]byte, f.db.Info().PageSize)
 	if _, err := f.handle.ReadAt(b, int64(page)*int64(len(b))); err != nil || seen[page] {
 		panic(fmt.Sprintf("page %d is unreadable, or is used twice", page))
 	}
+	if info, _ := tx.Page(int(page)); info == nil || info.Type == "free" {
+		panic(fmt.Sprintf("page %d is both used and free", page))
+	}
 	seen[page] = true
 	if binary.NativeEndian.Uint16(b[8:])&branchFlag != 0 {
 		for i := range int(binary.NativeEndian.Uint16(b[10:])) {
-			f.checkTree(binary.NativeEndian.Uint64(b[headerBytes+i*elementBytes+8:]), seen)
+			f.checkTree(tx, binary.NativeEndian.Uint64(b[headerBytes+i*elementBytes+8:]), seen)
 		}
 	}
 }
