@@ -18,11 +18,12 @@ import (
 
 // testUntouchedDialogs opens every dialog on objects with unusual settings.
 func testUntouchedDialogs(t *testing.T, b *browser) {
-	c, _ := openConsole(t, b, lab.Spec{Name: "odd", Racks: 3, Disks: 2, Slots: -1})
+	c, _ := openConsole(t, b, lab.Spec{Name: "odd", Disks: 2, Slots: -1})
 	dir := t.TempDir()
 	if err := os.WriteFile(dir+"/password", []byte("secret"), 0o600); err != nil {
 		t.Fatal(err)
 	}
+	c.clade(t, "node set n1 --rack a", "node set n2 --rack b", "node set n3 --rack c")
 	c.clade(t, "disk set 1 --class tape", "disk set 3 --class tape", "disk set 5 --class tape",
 		"host add web --mac 02:00:00:00:00:01", "volume trash 90m",
 		"volume create db --size 8MiB --thin --layout 1+1 --class tape --domain machine --attach web",
