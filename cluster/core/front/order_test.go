@@ -61,8 +61,8 @@ func TestACopyInTheKernelDoesNotUndoAForwardedWrite(t *testing.T) {
 	}
 }
 
-// The copy is the first frame after the owner has begun to admit, so the forwarded write is executed
-// while the copy is being taken.
+// The copy is the first frame after the owner has begun to admit, so the forwarded write is
+// executed while the copy is being taken.
 func TestACopyThatOpensTheIntakeDoesNotUndoAForwardedWrite(t *testing.T) {
 	for _, lba := range []uint64{8, 9} {
 		n := newNode(t)
