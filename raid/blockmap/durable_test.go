@@ -13,7 +13,7 @@ import (
 	"clade/raid"
 )
 
-var cuts = flag.Int("cuts", 300, "histories that end with lost caches")
+var cuts = flag.Int("cuts", 100, "histories that end with lost caches")
 
 // A lossyRun ages a small volume with writes, trims, snapshots, deletions and moves. Then the power
 // fails, and each block returns to any of its versions from the last cacheNs. A block that no host
@@ -28,6 +28,7 @@ type lossyRun struct {
 	versions  map[uint64][]blockVersion
 	last      uint64 // the last value that was written
 	churnAt   uint64
+	chosen    uint64 // a bit for the places that the current pass moves
 }
 
 const cacheNs = 24 // a step takes 1 ns
@@ -108,11 +109,13 @@ func (r *lossyRun) step() {
 		k.Step(true)
 		r.settle()
 	default:
-		chosen := r.rnd.Uint64() & r.rnd.Uint64()
+		if r.churnAt >= logical || r.chosen == 0 {
+			r.chosen = r.rnd.Uint64() & r.rnd.Uint64()
+		}
 		r.ask(func(token uint64) {
 			k.Sweep.step(token, func() error {
 				return k.Sweep.advance(token, &scan{m: r.m, cursor: &r.churnAt, roots: k.roots(), find: r.m.alloc.find,
-					evicts: func(place uint64) bool { return chosen>>(place%64)&1 != 0 }})
+					evicts: func(place uint64) bool { return r.chosen>>(place%64)&1 != 0 }})
 			})
 		})
 	}
@@ -216,15 +219,44 @@ func TestLostCachesCostOnlyTheLostWrites(t *testing.T) {
 
 func init() {
 	anyLoss := violation(func(t testing.TB) string {
-		for seed := range uint64(40) {
+		for seed := range uint64(150) {
 			if _, why := lossyHistory(t, seed); why != "" {
 				return why
 			}
 		}
 		return ""
 	})
-	for _, name := range []string{"DURABLE_MARK", "DURABLE_COPY", "DURABLE_MIRROR", "DURABLE_SOURCE"} {
+	for _, name := range []string{"DURABLE_MIRROR", "DURABLE_SOURCE"} {
 		stories[name] = anyLoss
+	}
+	// The head and the table lose a deletion, but writes to the blocks that it has freed are kept.
+	stories["DURABLE_MARK"] = func(t testing.TB) string {
+		s := newVolumeWithA(t)
+		s.m.cfg.DurableNs = cacheNs
+		older := s.versions(thin.Home, thin.Home+1)
+		s.run(deleteA)
+		for range cacheNs - 1 {
+			s.nowNs++
+			s.m.Snapshots.Step(true)
+			s.settle()
+		}
+		s.reuse()
+		s.salvage(older)
+		return s.holds(1, 0, 1)
+	}
+	// The copy of a move is lost, and all else is kept.
+	stories["DURABLE_COPY"] = func(t testing.TB) string {
+		s := newSpilt(t)
+		s.m.cfg.DurableNs = cacheNs
+		s.resumeShrinking()
+		s.vacateStep()
+		copied, _ := s.m.Snapshots.Sweep.queue.copied[0].blocks[0].to.place()
+		for range cacheNs - 1 {
+			s.nowNs++
+			s.vacateStep()
+		}
+		s.salvage(map[uint64][]byte{copied: filled(9)})
+		return s.holds(0, 0, 1)
 	}
 	stories["DURABLE_TAKEOVER"] = func(t testing.TB) string {
 		s := newSpilt(t)

@@ -341,7 +341,8 @@ func (m *Map) belongs(b *block, x treePosition) bool {
 // zeros. A copy keeps the block, whose lost row is what makes a replica ask for the data again.
 func (m *Map) replacesUnreadable(item *mendItem) bool {
 	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
-	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && !isCopy && !item.base
+	writable := item.depth == 0 || !m.space.stuck[item.above]
+	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && writable && !isCopy && !item.base
 }
 
 // replaceEntry stores another entry, which the next visit examines. It returns false if the block

@@ -245,7 +245,9 @@ var mendStories = map[string]func(t testing.TB) string{
 		s.mustWrite(5, filled(1))
 		s.freeSnapshots(a)
 		s.salvage(older)
-		if s.run((*Keeper).List); !s.m.mayBeInUse(5) {
+		s.run((*Keeper).List)
+		s.m.loader.block(s.m.space.bitmapOf(0))
+		if s.settle(); !s.m.mayBeInUse(5) {
 			return "a home block of the live volume is free"
 		}
 		return ""
@@ -320,6 +322,16 @@ func TestBlocksThawWithTheLastSnapshotFromBeforeTheSalvage(t *testing.T) {
 	expect(t, "overwritten in place while frozen", inPlace(1), false)
 	expect(t, "freed by the deletion", s.freeSnapshots(1), 0)
 	expect(t, "overwritten in place afterwards", inPlace(2), true)
+}
+
+func TestAnUnwritableTreeBlockDoesNotStopTheMend(t *testing.T) {
+	s := newStraight(t, sealedThin())
+	s.mustWrite(0, filled(1))
+	s.mustWrite(leafBlocks, filled(2))
+	places := s.pathTo(leafBlocks)
+	s.owner.lost, s.owner.bad = map[uint64]bool{places[levelsMax-1]: true}, map[uint64]bool{places[levelsMax-2]: true}
+	s.salvage(nil)
+	expect(t, "contents and count", s.counts(leafBlocks-2)+s.holds(0, 0, 1), "")
 }
 
 func TestAMapIsMendedOnce(t *testing.T) {
