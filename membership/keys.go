@@ -81,7 +81,8 @@ func (s *State) redeem(secret Hash) {
 			return
 		}
 	}
-	s.Credentials.Invites = slices.DeleteFunc(invites, func(i Invite) bool { return i.Secret == secret && !i.Reusable })
+	s.Credentials.Invites = slices.DeleteFunc(invites,
+		func(i Invite) bool { return i.Secret == secret && !i.Reusable })
 }
 
 // NeverExpiresMs is the UntilMs of a join secret: the start of the year 9999.

@@ -129,7 +129,8 @@ func (k SetSchedule) Needs() Capability {
 func (k SetSchedule) check() error {
 	switch {
 	case k.sets() > MaxScheduledSets:
-		return fmt.Errorf("this schedule keeps at most %d snapshots, not %d: %w", MaxScheduledSets, k.sets(), ErrInvalid)
+		return fmt.Errorf("this schedule keeps at most %d snapshots, not %d: %w", MaxScheduledSets, k.sets(),
+			ErrInvalid)
 	case k.Monthly > MaxMonthly:
 		return fmt.Errorf("a schedule keeps at most %d monthly snapshots: %w", MaxMonthly, ErrInvalid)
 	}

@@ -50,7 +50,8 @@ func TestCrossSiteRequestsAreRefused(t *testing.T) {
 		{"a picture", "GET", lowlevel.PathStatus, 403, []string{"Sec-Fetch-Site", "cross-site"}},
 		{"faults", "POST", lowlevel.PathFault, 404, nil},
 	} {
-		code, text := ask(t, http.DefaultClient, c.method, "http://"+at+c.path, handoff, append(c.headers, bearer...)...)
+		code, text := ask(t, http.DefaultClient, c.method, "http://"+at+c.path, handoff,
+			append(c.headers, bearer...)...)
 		if code != c.code || (code == 403 && !strings.Contains(text, `"refused":true`)) {
 			t.Errorf("%s: %d, not %d: %.200s", c.name, code, c.code, text)
 		}

@@ -20,7 +20,6 @@ type outlet struct {
 	minLevel int // see ServeFrom
 
 	last lastTurn
-	sent sentFrames
 }
 
 // lastTurn is what an outlet keeps of the last Turn, and of the entries applied since.
@@ -28,6 +27,7 @@ type lastTurn struct {
 	handed  Effects // its result, whose lists are used again after the next Turn
 	applied uint64  // index of the state
 	floors  floorRun
+	sent    sentFrames
 }
 
 // flush returns the effects since the last Turn, and starts to collect those of the next one.
@@ -36,7 +36,7 @@ func (o *outlet) flush() *Effects {
 	o.Flush = o.Flush || o.last.floors.lastChange(applied) > o.last.applied || len(o.Link) > 0 || len(o.Admin) > 0 ||
 		slices.ContainsFunc(o.Peers, func(p PeerOut) bool { return p.Msg.AdminReply != nil })
 	o.last.applied = applied
-	o.sent.endTurn(len(o.Frames))
+	o.last.sent.endTurn(len(o.Frames))
 	last := o.last.handed
 	o.last.handed = o.Effects
 	clear(last.Frames) // so that payloads can be freed

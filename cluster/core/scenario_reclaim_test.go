@@ -32,7 +32,8 @@ func (l *lab) hourly(vol raid.VolumeID, write func(hour byte)) []string {
 	for hour := range byte(3) {
 		write(hour)
 		l.setWall(1e12 + int64(hour)*3600_000)
-		l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &wire.Schedule{Hourly: 5, Delete: true}})
+		l.snap(1, vol, wire.SnapshotRequest{Op: wire.SnapshotSchedule,
+			Schedule: &wire.Schedule{Hourly: 5, Delete: true}})
 		l.pass(400 * ms)
 	}
 	return l.listed(vol)

@@ -5,7 +5,7 @@ package core
 // A.2 is evaluated here, when its content is complete; nothing is checked after that.
 func (n *Node) Turn(nowNs int64) *Effects {
 	n.tick(nowNs)
-	n.Frames(n.now, n.front.Begin(n.ready.sent.mayReuse()))
+	n.Frames(n.now, n.front.Begin(n.ready.last.sent.mayReuse()))
 	n.nvme.proposeBarrier()
 	n.nvme.expireKeys(&n.lease)
 	n.runOwners()

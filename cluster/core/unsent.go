@@ -11,7 +11,7 @@ type sentFrames struct {
 
 // Unsent says that the driver has yet to send the newest frames, whose payloads have to stay valid.
 // A driver that queues frames calls it between any two turns.
-func (n *Node) Unsent(frames int) { n.ready.sent.unsent = frames }
+func (n *Node) Unsent(frames int) { n.ready.last.sent.unsent = frames }
 
 // FreeBlocks returns the free list of blocks, to which a driver may add memory between turns.
 func (n *Node) FreeBlocks() *raid.Blocks { return n.front.FreeBlocks() }

@@ -188,7 +188,8 @@ func TestInteractiveSetupNeedsNoFlags(t *testing.T) {
 		strings.Contains(screen, shelf) {
 		t.Errorf("a second cluster is created without a warning, or on the same shelf:\n%s", screen)
 	}
-	screen, code = atTerminal(t, b, "y", bin, "join", token, "--dir", d2, "--node", "n2", "--disk", loopDevice(t, 0, "\x00"))
+	screen, code = atTerminal(t, b, "y", bin, "join", token, "--dir", d2, "--node", "n2",
+		"--disk", loopDevice(t, 0, "\x00"))
 	if code != cli.OK ||
 		!strings.Contains(screen, "san0, MTU 9000 (has Clade nodes)") || !strings.Contains(screen, "10.9.0.2:7770") {
 		t.Errorf("code %d:\n%s", code, screen)

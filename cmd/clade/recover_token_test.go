@@ -27,8 +27,8 @@ func TestTheTokenOfRecoverIsHidden(t *testing.T) {
 		return
 	}
 	for _, args := range [][]string{{"--token", "moth"}, {"--token=moth"}} {
-		cmd := exec.Command(os.Args[0], append([]string{"-test.run=^TestTheTokenOfRecoverIsHidden$", "recover", "--dry-run", "--witness", "--dir",
-			t.TempDir()}, args...)...)
+		cmd := exec.Command(os.Args[0], append([]string{"-test.run=^TestTheTokenOfRecoverIsHidden$", "recover",
+			"--dry-run", "--witness", "--dir", t.TempDir()}, args...)...)
 		cmd.Env = append(os.Environ(), inside+"=1")
 		if out, err := cmd.CombinedOutput(); err != nil {
 			t.Errorf("%v: %v\n%s", args, err, out)

@@ -197,7 +197,8 @@ func TestSystemdStopsANodeInOrder(t *testing.T) {
 	a1, d1, d2 := freeAddress(t), filepath.Join(work, "n1"), filepath.Join(work, "n2")
 	secret := joinSecretFlag(t)
 	n1 := startServing(t, bin, "init", secret, "--serve", "--dir", d1, "--node", "n1", "--advertise", a1)
-	n2 := startServing(t, bin, "join", a1, secret, "--serve", "--dir", d2, "--node", "n2", "--advertise", freeAddress(t))
+	n2 := startServing(t, bin, "join", a1, secret, "--serve", "--dir", d2, "--node", "n2",
+		"--advertise", freeAddress(t))
 	eventually(t, "cluster of two", func() bool { return membersUp(d1) == 2 && membersUp(d2) == 2 }, n1, n2)
 	worker, err := (&ctl.Target{Dir: d2}).Status(t.Context())
 	if err != nil {

@@ -28,8 +28,8 @@ import (
 
 var releaseSurface = flag.Bool("surface.release", false, "add what is new to testdata/surface.txt, as a release does: from then on it stays")
 
-// The two files list what releases offer to programs. A release adds to them. A line is removed only
-// together with an upgrade step in docs/changelog.md. integration/upgrade compares the Go packages.
+// The two files list what releases offer to programs. A release adds to them. A line is removed
+// only with an upgrade step in docs/changelog.md. integration/upgrade compares the Go packages.
 func TestSurfaceStays(t *testing.T) {
 	program, source := loadCode(t)
 	names, keys := surface(t, program, source), jsonSurface(t, program, source)

@@ -156,8 +156,9 @@ func (c *controller) installByHand(deb string) {
 	setUp := "init --cluster prod"
 	for i, m := range c.nodes {
 		m.put(deb, "/root/previous.deb")
-		out := m.run(fmt.Sprintf("dpkg -i /root/previous.deb; clade %s --advertise 192.168.7.%d --nvme 192.168.7.%[2]d "+
-			"--san none --disk /dev/sdb; systemctl enable --now clade; %s", setUp, 11+i, untilHealthy))
+		out := m.run(fmt.Sprintf("dpkg -i /root/previous.deb; clade %s --advertise 192.168.7.%d "+
+			"--nvme 192.168.7.%[2]d --san none --disk /dev/sdb; systemctl enable --now clade; %s",
+			setUp, 11+i, untilHealthy))
 		if token := printedToken.FindStringSubmatch(out); token != nil {
 			setUp = "join " + token[1]
 		}

@@ -176,7 +176,8 @@ func TestAForcedVolumeReturnsCurrentDataOrErrors(t *testing.T) {
 			stop()
 			began := time.Now()
 			at := l.Nodes[0].Name
-			for _, args := range [][]string{{"volume", "force", "e" + fmt.Sprint(l.Spec.Shelf) + ".1", "--dry-run"}, {"volume", "force", "e" + fmt.Sprint(l.Spec.Shelf) + ".1", "--confirm", "vol1"}} {
+			for _, last := range []string{"--dry-run", "--confirm=vol1"} {
+				args := []string{"volume", "force", fmt.Sprintf("e%d.1", l.Spec.Shelf), last}
 				out, err := l.Run(ctx, 0, append(args, l.via(at)...))
 				t.Log(out)
 				must(t, err)

@@ -136,8 +136,8 @@ func TestUnprivilegedNodesWithoutASAN(t *testing.T) {
 	setUp := "init --san none --shelf 1"
 	for _, name := range names {
 		cluster, listener := need.Port(t, "127.0.0.1"), need.Port(t, "127.0.0.1")
-		printed := s.run(fmt.Sprintf("%s --nvme %s --advertise %s --dir %[4]s --node %[4]s --machine %[4]s --admin-page none "+
-			"--disk %[4]s.img --disk-size 1GiB", setUp, listener, cluster, name))
+		printed := s.run(fmt.Sprintf("%s --nvme %s --advertise %s --dir %[4]s --node %[4]s --machine %[4]s "+
+			"--admin-page none --disk %[4]s.img --disk-size 1GiB", setUp, listener, cluster, name))
 		s.relaxTiming(name)
 		s.start(name)
 		listeners = append(listeners, listener)

@@ -23,7 +23,7 @@ func TestTheIndexListsEveryPageOnce(t *testing.T) {
 	index := pages["README.md"]
 	delete(pages, "README.md")
 	for page := range pages {
-		if !strings.Contains(page, "/") {
+		if !strings.Contains(page, "/") && page != "changelog.md" {
 			t.Errorf("%s belongs in one of the manual's folders", page)
 		}
 		if n := strings.Count(index, "]("+page+")"); n != 1 {

@@ -15,7 +15,7 @@
 //     the volume for itself. When the next slice has ended, no late copy of its frames can arrive any more, and its range is read as a
 //     whole: that is the starting point of the next slice there. So an hour needs no more memory than a minute, and the loss of any write
 //     that was ever acknowledged still shows;
-//   - with several SAN paths, no copy of a write undoes the next write of a host that retransmits eagerly;
+//   - with several SAN paths, no eager retransmission of a write undoes the host's next write;
 //   - every operation is answered, and none with an error;
 //   - IDENTIFY, the serving MAC, serial and config string stay what they were; what a config string was set to is what is read;
 //     a race for one has one winner; a reservation keeps others out through all that happens;

@@ -20,7 +20,6 @@ type request struct {
 	spans    []raid.Span
 	rows     []*row // the rows of the spans; refs keeps them in the cache; none if it bypasses that
 	read     readHints
-	confirm  confirmation
 	req      raid.ReqHeader
 	atNs     int64
 	mute     bool     // execute, but do not answer
@@ -39,8 +38,10 @@ type request struct {
 	hints      writeHints
 }
 
-// readHints decide whether a read bypasses the cache.
+// readHints decide when a read is answered, and whether it bypasses the cache.
 type readHints struct {
+	confirm confirmation
+
 	once      bool // its data is unlikely to be read again
 	continues bool // it begins where the previous read in the queue ends
 	scattered bool // a block map has located its blocks
@@ -231,7 +232,7 @@ func (o *Owner) Read(nowNs int64, io *raid.IO) {
 			r.read.once = r.read.once || o.cache.isStream(s.length)
 			r.read.continues = len(earlier) > 0 && earlier[len(earlier)-1].order == s.previous
 		}
-		r.confirm = confirmation{o.cfg.Strict, o.lastID}
+		r.read.confirm = confirmation{o.cfg.Strict, o.lastID}
 		o.queue.reads = append(o.queue.reads, r)
 	}
 }

@@ -74,7 +74,7 @@ func (o *Owner) Confirm(nowNs int64, token uint64) {
 	io := raid.IO{Token: token}
 	io.Era = o.queue.era // it relies on no write that has been dropped
 	if r := o.queue.admit(o.now, &io, o.AdmittingReads()); r != nil {
-		r.confirm = confirmation{true, o.lastID}
+		r.read.confirm = confirmation{true, o.lastID}
 		o.queue.reads, o.queue.unverified = append(o.queue.reads, r), true
 	}
 }
@@ -106,11 +106,11 @@ func (o *Owner) excludeTakeover(extent uint32, counts func(*disk) bool) bool {
 
 // confirmed reports whether a read may be answered once its data is there.
 func (o *Owner) confirmed(r *request) bool {
-	if !r.confirm.needed {
+	if !r.read.confirm.needed {
 		return true
 	}
 	for extent := range r.extents {
-		if !o.excludeTakeover(extent, func(x *disk) bool { return x.witness.heard > r.confirm.after }) {
+		if !o.excludeTakeover(extent, func(x *disk) bool { return x.witness.heard > r.read.confirm.after }) {
 			return false
 		}
 	}
@@ -125,12 +125,12 @@ func (o *Owner) verifyStep() {
 	covered := false // the extent last
 	for i := len(o.queue.reads) - 1; i >= 0; i-- {
 		r := o.queue.reads[i]
-		if !r.confirm.needed {
+		if !r.read.confirm.needed {
 			continue
 		}
 		for extent := range r.extents {
 			if !covered || extent != last {
-				o.verifyExtent(extent, r.confirm.after)
+				o.verifyExtent(extent, r.read.confirm.after)
 			}
 			last, covered = extent, true
 		}

@@ -56,7 +56,8 @@ func TestAStrictReadAsksOnlyTheDisksThatItNeeds(t *testing.T) {
 	read := func() { w.mustRead(0, 1) }
 	expect(t, "questions beside a Read of A", sent[*ReqVerify](w, read), "B")
 	expect(t, "questions for a cached block", sent[*ReqVerify](w, read), "A B")
-	expect(t, "questions beside Reads of A and B", sent[*ReqVerify](w, func() { w.ends(w.beginRead(1, longBlocks)) }), "")
+	readBoth := func() { w.ends(w.beginRead(1, longBlocks)) }
+	expect(t, "questions beside Reads of A and B", sent[*ReqVerify](w, readBoth), "")
 }
 
 func TestASlowDiskDelaysOnlyTheFirstStrictRead(t *testing.T) {

@@ -73,7 +73,7 @@ func JudgeAfter(w *View, due PathDeadlines) (*Status, PathDeadlines) {
 	markReceiving(out.Volumes)
 	markConditions(out.Volumes)
 	judgeGroups(out)
-	if !w.halted() && !w.Outdated { // a halted node's history may predate the other nodes' upgrades
+	if !w.halted() && !w.Log.Outdated { // a halted node's history may predate the other nodes' upgrades
 		out.upgradeNotice()
 	}
 	return out, due

@@ -44,7 +44,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 		return
 	}
 	defer out.nameSubjects()
-	if w.Outdated {
+	if w.Log.Outdated {
 		w.nodeProblems(out)
 		w.outdatedProblem(out)
 		return

@@ -24,7 +24,6 @@ type View struct {
 	LeaseLeastNs int64 // shortest time that was left when the lease was renewed; 0: never renewed
 	Stats        Stats
 	Refused      *Problem // why the cluster does not admit this node; nil: it does
-	Outdated     bool     // the feature level is too low for this release to serve volumes
 	Log          OwnLog
 
 	Heard     []Heard       // sorted by node; of this one too
@@ -67,6 +66,7 @@ type OwnLog struct {
 	Hangs bool // this node cannot write it, and the others can write theirs
 
 	BackupsLate bool // too few disks accept metadata backups of it
+	Outdated    bool // its feature level is too low for this release to serve volumes
 }
 
 // Heard is what a node has heard of another one, or says itself.

@@ -62,7 +62,7 @@ func TestBeaconsDoNotReorderThePaths(t *testing.T) {
 			})
 		}
 		if handed != total || !slices.IsSorted(order) {
-			t.Fatalf("seed %d: %d of %d frames were handed on; in order: %t", seed, handed, total, slices.IsSorted(order))
+			t.Fatalf("seed %d: %d of %d frames came; in order: %t", seed, handed, total, slices.IsSorted(order))
 		}
 	}
 }

@@ -198,7 +198,8 @@ func (m *remains) hold(disks map[string]store.Identity) (out []heldDisk, err err
 			return out, refusal.New("run clade recover again", "another disk has the name %s now", d.Path)
 		}
 		if now != d.Ident && now != id {
-			return out, refusal.New("see what is left: clade recover --dry-run. To take part in the other recovery: clade recover --with HOST:PORT of its machine",
+			return out, refusal.New("see what is left: clade recover --dry-run. "+
+				"To take part in the other recovery: clade recover --with HOST:PORT of its machine",
 				"another clade recover has taken disk %s in the meantime", d.Path)
 		}
 	}

@@ -88,7 +88,8 @@ func (m *Image) checkSectors() error {
 	}
 	return refuseAsRaw("Import its partitions one by one. This shows them as devices, once the image is raw: "+
 		refusal.Shell("losetup", "--show", "--find", "--read-only", "--partscan", "--sector-size", 4096, m.opt.Path),
-		"its partition table is for 4 KiB sectors, but volumes have 512-byte sectors, so hosts would find no partitions")
+		"its partition table is for 4 KiB sectors, but volumes have 512-byte sectors, "+
+			"so hosts would find no partitions")
 }
 
 // hasContentsAt reports whether a known file system begins at an offset.
@@ -168,7 +169,7 @@ func gptSize(head []byte) uint64 {
 	return (binary.LittleEndian.Uint64(head[sector+32:]) + 1) * sector
 }
 
-// gptSectorBytes returns the offset of the GPT header, which is the second sector; 0: there is none.
+// gptSectorBytes returns the offset of the GPT header, which is the second sector, or 0.
 func gptSectorBytes(head []byte) uint64 {
 	for _, sector := range []uint64{sectorBytes, largeSectorBytes} {
 		if bytes.HasPrefix(head[sector:], []byte("EFI PART")) {
