@@ -53,10 +53,10 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 		BeatsPerSecond: int(second / n.opt.HeartbeatNs)}
 	w.SAN = report.SANView{Paths: n.opt.Paths, Plan9: n.front.Plan9(nowNs)}
 	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
-	w.Log.Outdated = n.ready.outdated() && w.State.Initialised() && !n.group.Replaying()
 	w.Zones = n.book.clock.zones
 	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs
 	w.Log = report.OwnLog{LogTimes: n.lease.Log.Times(nowNs), Hangs: n.standsAside()}
+	w.Log.Outdated = n.ready.outdated() && w.State.Initialised() && !n.group.Replaying()
 	w.Log.BackupsLate = n.front.Copies.Late(nowNs, backupsLostNs)
 	w.Conflicts = shelfConflicts(&n.san, nowNs)
 	if d := n.Divergence(); d != nil {
