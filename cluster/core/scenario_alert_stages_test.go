@@ -194,7 +194,7 @@ func TestAlertsFollowEveryOrderOfStages(t *testing.T) {
 func TestAlertsFollowTheSpaceOfAVolume(t *testing.T) {
 	t.Parallel()
 	l := newLab(t, 3)
-	l.diskMiB, l.unchecked = 64, true // the scan objects to a timer that a nearly full map sets
+	l.diskMiB = 64
 	l.found()
 	other := func(slot membership.Slot, mib uint64) func(*alertLab) {
 		id := l.must(1, &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: mib << 20,

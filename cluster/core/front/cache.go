@@ -86,7 +86,8 @@ func (v *Volume) setCache(bytes int) {
 		v.Map.Blocks.SetCacheBlocks(maps / raid.BlockBytes)
 	}
 	v.Owner.SetCacheBytes(bytes - maps)
-	if !v.scheduled.ready && !v.scheduled.queued && v.idleUntilNs() == 0 { // it has blocks to evict
+	sleeps := !v.scheduled.ready && !v.scheduled.queued
+	if (sleeps && v.idleUntilNs() == 0) || (v.scheduled.waits && v.waitsUntilNs() == 0) { // it has blocks to evict
 		v.WakeSoon()
 	}
 }
