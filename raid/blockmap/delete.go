@@ -41,6 +41,9 @@ func (k *Keeper) beginDeletion(s *Snapshot) bool {
 	if k.m.head.deleting != 0 || k.successors(s) > 1 {
 		return false
 	}
+	if len(k.marks.durableNs) > 0 && k.marks.durableNs[s.Gen] == 0 { // older marks go first: see next
+		return false
+	}
 	k.m.head.deleting, k.m.head.below, k.m.head.cursor = s.Gen, s.Parent, 0
 	k.marking = true
 	return true
@@ -78,14 +81,19 @@ func (k *Keeper) Deleting() bool {
 		k.abandoned() != nil
 }
 
-// next returns a deleted snapshot that can be freed.
-func (k *Keeper) next() *Snapshot {
+// next returns a deleted snapshot that can be freed: the one whose mark is durable first. One
+// deletion runs at a time, so a recent mark would hold up all others while it waits.
+func (k *Keeper) next() (oldest *Snapshot) {
 	for i := range k.table {
-		if s := &k.table[i]; s.Gen != 0 && s.Flags&Deleted != 0 && k.successors(s) <= 1 {
-			return s
+		s := &k.table[i]
+		if s.Gen == 0 || s.Flags&Deleted == 0 || k.successors(s) > 1 {
+			continue
+		}
+		if oldest == nil || k.marks.durableNs[s.Gen] < k.marks.durableNs[oldest.Gen] {
+			oldest = s
 		}
 	}
-	return nil
+	return oldest
 }
 
 // abandoned returns a temporary snapshot that nothing pins, or nil.

@@ -13,10 +13,11 @@ import (
 // wrote in that time, so background work waits until the writes that it relies on are durable:
 //
 //   - A deletion frees nothing until its mark is. The snapshot could otherwise return, with blocks
-//     that hold other data (DURABLE_MARK).
+//     that hold other data (DURABLE_MARK). The oldest mark goes first (DURABLE_OLDEST).
 //   - A move first writes its copies to free blocks, and changes the entries only when the copies
 //     are durable (DURABLE_COPY). Meanwhile, a tree block's changes go to its copy too
 //     (DURABLE_MIRROR). The copies are not allocated yet, so a takeover simply forgets them.
+//     The repair of lost rows must not take them for unused blocks (DURABLE_HELD).
 //   - The old blocks of a move are not reused until the new entries are durable (DURABLE_SOURCE).
 //     The head has the range of their pages, all of which a new owner avoids (DURABLE_TAKEOVER).
 

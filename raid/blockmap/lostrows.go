@@ -60,6 +60,9 @@ func (m *Map) mayBeInUse(place uint64) bool {
 		return !spareTable
 	}
 	page, bitmap, _ := r.page(place)
+	if r.held[place] || r.avoided.contains(page) { // the bitmap does not show what moves need
+		return true
+	}
 	b := m.loader.block(bitmap)
 	if b == nil || r.rest.blocks[place] != 0 {
 		return true

@@ -1,0 +1,54 @@
+package blockmap
+
+import (
+	"fmt"
+	"testing"
+)
+
+// zeroesBesideAMove repairs the rows of a move's copies, which are free blocks until it ends.
+func zeroesBesideAMove(t testing.TB) string {
+	s := newSpilt(t)
+	s.m.cfg.DurableNs = cacheNs
+	s.resumeShrinking()
+	for !s.m.Snapshots.Sweep.Status().Queued {
+		s.vacateStep()
+	}
+	list := &LostRows{}
+	for place := range s.m.cfg.Parts[0] {
+		list.Rows = append(list.Rows, []uint64{place})
+	}
+	for len(list.Rows) > 0 {
+		s.must(func(token uint64) { s.m.Snapshots.ZeroUnused(token, list) })
+	}
+	for ; !s.vacateStep().Empty; s.nowNs++ {
+		if s.nowNs > 10*cacheNs {
+			return "the move does not end"
+		}
+	}
+	return s.has(0, 1)
+}
+
+// deletesContinually deletes a snapshot in each nanosecond, so that several marks always wait.
+func deletesContinually(t testing.TB) string {
+	c := thin
+	c.DurableNs = 6
+	s := newStraight(t, c)
+	k := &s.m.Snapshots
+	for ; s.nowNs < 200; s.nowNs++ {
+		gen := s.create(fmt.Sprint("s", s.nowNs))
+		s.must(func(token uint64) { k.Delete(token, gen) })
+		for range 4 { // one deletion takes three steps
+			k.Step(true)
+			s.settle()
+		}
+		if waiting := s.run((*Keeper).List).Deletions; waiting > 2*int(c.DurableNs) {
+			return fmt.Sprintf("%d deletions wait after %d", waiting, s.nowNs+1)
+		}
+	}
+	return ""
+}
+
+func init() {
+	stories["DURABLE_HELD"] = zeroesBesideAMove
+	stories["DURABLE_OLDEST"] = deletesContinually
+}
