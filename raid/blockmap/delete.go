@@ -133,7 +133,7 @@ func (k *Keeper) step() bool {
 		return true
 	}
 	s := &k.table[k.slot(k.m.head.deleting)]
-	if k.marking || k.m.readers[s.Gen] > 0 || !k.markIsDurable() {
+	if k.marking || k.m.readers[s.Gen] > 0 || k.awaitsMark(s) {
 		k.steps = false
 		return true
 	}

@@ -69,6 +69,14 @@ func (k *Keeper) markIsDurable() bool {
 	return k.m.head.cursor > 0 || k.m.now >= k.marks.durableNs[k.m.head.deleting]
 }
 
+// awaitsMark reports whether the deletion of s has to wait. It frees nothing if its successor is a
+// snapshot with the same tree, and a deletion of that successor would have a later mark. Full disks
+// evict one snapshot at a time, so hosts would otherwise wait for each one of an idle period.
+func (k *Keeper) awaitsMark(s *Snapshot) bool {
+	keepsTree := func(slot int) bool { return k.table[slot].root == s.root && k.table[slot].Flags&Deleted == 0 }
+	return !k.markIsDurable() && !slices.ContainsFunc(k.lineage().children[s.Gen], keepsTree)
+}
+
 // expireForgotten withdraws the warning of noteMarks some time after the last deletion has ended.
 // It is called before each change, and allows for the time that the last one took to commit.
 func (k *Keeper) expireForgotten() {

@@ -48,6 +48,38 @@ func deletesContinually(t testing.TB) string {
 	return ""
 }
 
+func TestADeletionWaitsUnlessAnotherSnapshotKeepsItsTree(t *testing.T) {
+	for name, c := range map[string]struct {
+		successors func(s *straight) (deleted []uint32)
+		waiting    int
+	}{
+		"an identical snapshot": {func(s *straight) []uint32 { s.create("b"); return nil }, 0},
+		"a deleted one":         {func(s *straight) []uint32 { return []uint32{s.create("b")} }, 2},
+		"a different one": {func(s *straight) []uint32 {
+			s.mustWrite(0, filled(2))
+			s.create("b")
+			return nil
+		}, 1},
+		"the live volume": {func(*straight) []uint32 { return nil }, 1},
+	} {
+		config := thin
+		config.DurableNs = cacheNs
+		s := newStraight(t, config)
+		s.mustWrite(0, filled(1))
+		deleted := []uint32{s.create("a")}
+		for _, gen := range append(deleted, c.successors(s)...) {
+			s.must(func(token uint64) { s.m.Snapshots.Delete(token, gen) })
+		}
+		for range 10 {
+			s.m.Snapshots.Step(true)
+			s.settle()
+		}
+		if waiting := s.run((*Keeper).List).Deletions; waiting != c.waiting {
+			t.Errorf("%s: %d deletions wait, not %d", name, waiting, c.waiting)
+		}
+	}
+}
+
 func init() {
 	stories["DURABLE_HELD"] = zeroesBesideAMove
 	stories["DURABLE_OLDEST"] = deletesContinually
