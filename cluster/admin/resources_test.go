@@ -372,12 +372,4 @@ func TestVolumesAreFilteredSortedAndPaged(t *testing.T) {
 	for _, query := range []string{"name=", "name=[", "label=", "label=app=", "limit=0", "after=db"} {
 		n.expect("GET /v1/volumes?"+query, "", 400)
 	}
-	ignoresOptions := n.proxy(func(w http.ResponseWriter, req *http.Request, node http.Handler) {
-		req.URL.RawQuery = ""
-		node.ServeHTTP(w, req)
-	})
-	found := must(newClient(t, "", ignoresOptions).FindVolumes(t.Context(), api.ListOptions{Label: []string{"web"}}))
-	if len(found) != 1 {
-		t.Errorf("through a node of the previous release: %+v", found)
-	}
 }

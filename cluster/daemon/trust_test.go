@@ -71,9 +71,7 @@ func TestStrangersAreRefused(t *testing.T) {
 		}
 	}
 	ask := mesh.Hello{Hello: mesh.NewHello(mesh.ForJoin, mesh.Self{})}
-	if _, err := stranger(t).Call(t.Context(), at, ask); err != nil {
-		t.Errorf("a cluster without volumes cannot be joined: %v", err)
-	}
+	refused("a join before the first volume", stranger(t), ask, "clade node invite")
 	l.create(1, layout21, 4<<20)
 	for _, purpose := range []string{mesh.ForPeer, mesh.ForDeath, mesh.ForRequest} {
 		refused("another key", stranger(t), as(purpose), "another key")

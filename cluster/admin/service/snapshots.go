@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"clade/cluster/api"
@@ -132,8 +131,12 @@ func deleteSnapshot(ctx context.Context, cluster gateway, st *Status, v *report.
 		return nil, err
 	}
 	if len(x.Clones) > 0 {
+		purge := []any{"volume", "delete", "--purge"}
+		for _, clone := range x.Clones {
+			purge = append(purge, clone)
+		}
 		return nil, fail(api.CodeInUse, "wait until they expire, or delete them permanently: "+
-			"clade volume delete --purge "+strings.Join(x.Clones, " "),
+			refusal.Command(purge...),
 			"snapshot %q is in use by clones in the trash", x.Name)
 	}
 	if export := snapshotOf(st, v, x).Export; export != nil {
