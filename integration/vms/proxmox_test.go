@@ -98,6 +98,9 @@ func TestProxmoxIgnoresOtherSnapshots(t *testing.T) {
 		}
 	}
 	expect(t, "the snapshots", left, []string{"pve.mine", undone.UndoSnapshot, scheduled, "pve." + scheduled})
+	refused(t, s.A, "which Proxmox did not take", "free_image", storeID, scfg, disk)
+	_, err = s.Cluster.DeleteSnapshot(t.Context(), name, undone.UndoSnapshot, api.ActionOptions{})
+	check(t, err)
 	s.free(s.A, disk)
 	s.ExpectNothingLeft()
 }
@@ -109,6 +112,8 @@ func TestProxmoxKeepsADiskThatIsNeeded(t *testing.T) {
 	s.snapshot(s.A, disk, "first")
 	link := s.activate(s.A, disk)
 	a.at(link).open = true
+	expect(t, "a rollback is possible", s.A.Call("volume_rollback_is_possible", scfg, storeID, disk, "first"), 1)
+	refused(t, s.A, "has no snapshot", "volume_rollback_is_possible", scfg, storeID, disk, "second")
 	refused(t, s.A, "is open", "volume_snapshot_rollback", scfg, storeID, disk, "first")
 	refused(t, s.A, "is open", "free_image", storeID, scfg, disk)
 	refused(t, s.A, "is open", "create_base", storeID, scfg, disk)
@@ -122,6 +127,24 @@ func TestProxmoxKeepsADiskThatIsNeeded(t *testing.T) {
 	wait.Until(t, "the host has no path", func() bool { return len(s.volume(disk).NVMe[0].Paths) == 0 })
 	s.deactivate(s.A, disk)
 	expect(t, "the hosts", s.volume(disk).Hosts, "[]")
+}
+
+func TestProxmoxKeepsTheDiskOfAnotherHostsGuest(t *testing.T) {
+	s, a, b := newProxmox(t)
+	s.AddStorage()
+	for _, h := range []*host{a, b} {
+		check(t, os.WriteFile(h.root+"/etc/pve/.vmlist", []byte(`{"ids": {"100": {"node": "pve1"}}}`), 0o600))
+	}
+	disk, unused := s.alloc(s.A, 100, nil), s.alloc(s.A, 100, nil)
+	link := s.activate(s.A, disk)
+	s.activate(s.B, disk)
+	wait.Until(t, "the host has a path", func() bool { return len(s.volume(disk).NVMe[0].Paths) > 0 })
+	refused(t, s.B, "Run the command on pve1", "free_image", storeID, scfg, disk)
+	check(t, a.Write(link, "still works"))
+	s.activate(s.B, unused)
+	s.free(s.B, unused)
+	s.free(s.A, disk)
+	s.ExpectNothingLeft()
 }
 
 func TestProxmoxWithoutTheAPI(t *testing.T) {
@@ -155,7 +178,7 @@ func TestProxmoxGetsADiskBackFromTheTrash(t *testing.T) {
 	s.snapshot(s.A, disk, "first")
 	s.activate(s.B, disk, "first")
 	s.activate(s.B, disk)
-	s.free(s.A, disk)
+	s.free(s.A, disk, s.alloc(s.A, 100, "vm-100-fleece-0"))
 	expect(t, "the list", s.A.List(nil), "[]")
 	s.ExpectNothingLeft()
 	trash, err := s.Cluster.FindVolumes(t.Context(), api.ListOptions{Trash: true})
@@ -166,6 +189,10 @@ func TestProxmoxGetsADiskBackFromTheTrash(t *testing.T) {
 	check(t, err)
 	expect(t, "the list", s.A.List(100), "[vm:vm-100-disk-0]")
 	expect(t, "the data", a.Read(s.activate(s.A, disk)), "precious")
+
+	s.free(s.A, disk)
+	expect(t, "a name in the trash is free", s.A.Call("alloc_image", storeID, scfg, 100, "raw", nil, diskKiB), disk)
+	expect(t, "the new disk's data", a.Read(s.activate(s.A, disk)), "")
 }
 
 func TestProxmoxImportChoosesAFreeName(t *testing.T) {

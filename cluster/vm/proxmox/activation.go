@@ -4,9 +4,12 @@ package proxmox
 
 import (
 	"context"
+	"errors"
+	"io/fs"
 	"path"
 
 	"clade/cluster/api"
+	"clade/cluster/local/datadir"
 	"clade/cluster/refusal"
 	"clade/cluster/vm"
 )
@@ -135,6 +138,35 @@ func (s *storage) release(ctx context.Context, v *api.Volume) error {
 		return err
 	}
 	return s.DetachUnclaimed(ctx, self, v)
+}
+
+// checkNotUsedElsewhere protects the disk of a guest that may run on another host. Proxmox's tasks
+// run on the guest's host, but 'pvesm free' accepts any disk on any host.
+func (s *storage) checkNotUsedElsewhere(ctx context.Context, v *api.Volume) error {
+	var guests struct {
+		IDs map[string]struct {
+			Host string `json:"node"`
+		} `json:"ids"`
+	}
+	if err := datadir.ReadJSON(s.Path(guestsFile), &guests); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return err
+	}
+	id := ownerOf(s.diskOf(v))
+	guest, exists := guests.IDs[id]
+	if !exists || guest.Host == s.members().Self {
+		return nil
+	}
+	self, err := s.Registered(ctx)
+	if err != nil {
+		return err
+	}
+	for _, a := range v.NVMe {
+		if a.Host != self && len(a.Paths) > 0 {
+			return refusal.Refuse(refusal.InUse, "Run the command on "+guest.Host+", which has guest "+id+".",
+				"%s is connected to host %s", s.Disk, a.Host)
+		}
+	}
+	return nil
 }
 
 // vacate takes a volume from all hosts, unless this one uses it. Proxmox has stopped the guest, but

@@ -33,6 +33,7 @@ import (
 
 const (
 	membersFile = "/etc/pve/.members"
+	guestsFile  = "/etc/pve/.vmlist"
 	secretsDir  = "/etc/pve/priv/storage"
 
 	// statusMax leaves time to start the process. Proxmox asks all storages in turn, every 10 s.
@@ -124,6 +125,9 @@ func (s *storage) execute(ctx context.Context, connect Connect) (_ any, err erro
 		return nil, s.deactivate(ctx)
 	case "snapshot":
 		return nil, s.snapshot(ctx)
+	case "check-rollback":
+		_, _, err := s.checkRollback(ctx)
+		return nil, err
 	case "rollback":
 		return nil, s.rollback(ctx)
 	case "delete-snapshot":

@@ -63,15 +63,37 @@ func (s *storage) deleteSnapshot(ctx context.Context) error {
 	return err
 }
 
+// checkNoManualSnapshots refuses to delete an operator's snapshots, which Proxmox does not list.
+func (s *storage) checkNoManualSnapshots(ctx context.Context, v *api.Volume) error {
+	snapshots, err := s.Cluster.Snapshots(ctx, byID(v))
+	for _, x := range snapshots {
+		own := strings.HasPrefix(x.Name, snapshotPrefix) || x.Name == templateSnapshot
+		if !own && !x.Scheduled && !x.Temporary && !x.Received && !x.BackupBase && x.GroupSnapshotID == "" {
+			next := "To delete it: " + refusal.Command("snapshot", "delete", v.Name+"@"+x.Name)
+			return refusal.Refuse(refusal.InUse, next,
+				"%s has the snapshot %s, which Proxmox did not take", s.Disk, x.Name)
+		}
+	}
+	return err
+}
+
+// checkRollback changes nothing. Proxmox asks about all disks of a guest before it rolls back the
+// first, so a later refusal would leave them at different points in time.
+func (s *storage) checkRollback(ctx context.Context) (*api.Volume, *api.Snapshot, error) {
+	v, x, err := s.findSnapshot(ctx)
+	if err != nil {
+		return nil, nil, err
+	}
+	_, err = s.Cluster.Rollback(ctx, byID(v), x.ID, api.RollbackOptions{DryRun: true, Force: true})
+	return v, x, err
+}
+
 // rollback also deletes the snapshot that would undo it, because Proxmox never would. Until then, a
 // label names the last such snapshot that an operator's rollback has left, so that a repetition
 // finds the one of an interrupted attempt.
 func (s *storage) rollback(ctx context.Context) error {
-	v, x, err := s.findSnapshot(ctx)
+	v, x, err := s.checkRollback(ctx)
 	if err != nil {
-		return err
-	}
-	if _, err := s.Cluster.Rollback(ctx, byID(v), x.ID, api.RollbackOptions{DryRun: true, Force: true}); err != nil {
 		return err
 	}
 	if err := s.vacate(ctx, v); err != nil {
@@ -144,7 +166,7 @@ func (s *storage) deleteViews(ctx context.Context, names []string) error {
 	for _, name := range names {
 		v, err := s.Volume(ctx, name)
 		if err == nil && v.Labels[labelView] == s.Prefix {
-			err = s.delete(ctx, v, api.DeleteOptions{SkipTrash: true})
+			err = s.delete(ctx, v, api.DeleteOptions{SkipTrash: true, DeleteSnapshots: true})
 		}
 		if err != nil && !isMissing(err) {
 			return err

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"path"
+	"regexp"
 	"strings"
 
 	"clade/cluster/api"
@@ -194,7 +195,10 @@ func (s *storage) grow(ctx context.Context, v *api.Volume) (*api.Volume, error) 
 	return v, err
 }
 
-// free deletes a disk, or moves it to the trash if that has a period.
+// fleecingName matches the scratch disks that each run of vzdump creates and frees.
+var fleecingName = regexp.MustCompile(`^vm-\d+-fleece-\d+$`)
+
+// free deletes a disk with its snapshots, or moves it to the trash if that has a period.
 func (s *storage) free(ctx context.Context) error {
 	v, err := s.find(ctx, s.Disk)
 	if isMissing(err) {
@@ -203,14 +207,21 @@ func (s *storage) free(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if err := s.checkNotUsedElsewhere(ctx, v); err != nil {
+		return err
+	}
+	if err := s.checkNoManualSnapshots(ctx, v); err != nil {
+		return err
+	}
 	if err := s.deleteViews(ctx, v.Clones); err != nil {
 		return err
 	}
 	// A deletion that protection or a clone prevents must not have detached any host.
-	if _, err := s.Cluster.DeleteVolume(ctx, byID(v), api.DeleteOptions{DryRun: true, Force: true}); err != nil {
+	dryRun := api.DeleteOptions{DryRun: true, Force: true, DeleteSnapshots: true}
+	if _, err := s.Cluster.DeleteVolume(ctx, byID(v), dryRun); err != nil {
 		return err
 	}
-	return s.delete(ctx, v, api.DeleteOptions{})
+	return s.delete(ctx, v, api.DeleteOptions{DeleteSnapshots: true, SkipTrash: fleecingName.MatchString(s.diskOf(v))})
 }
 
 func (s *storage) delete(ctx context.Context, v *api.Volume, opt api.DeleteOptions) error {

@@ -244,7 +244,11 @@ sub volume_snapshot_delete {
 }
 
 # Newer snapshots, such as those of a schedule, neither prevent a rollback nor are lost in it.
-sub volume_rollback_is_possible { return 1 }
+sub volume_rollback_is_possible {
+    my ($class, $scfg, $storeid, $volname, $snapshot) = @_;
+    ask('check-rollback', $storeid, $scfg, disk => $volname, snapshot => $snapshot);
+    return 1;
+}
 
 # A container's snapshot is mounted without replaying its journal.
 sub volume_snapshot_needs_fsfreeze { return 1 }
