@@ -75,6 +75,7 @@ func TestTheLockFollowsTheGuest(t *testing.T) {
 		expect(t, "the destination reads", h2.Read("/dev/clade/root"), succeeds)
 		loser := map[bool]*host{false: h2, true: h1}[succeeds]
 		check(t, loser.hook("web", "release", disks...))
+		expect(t, "the disks are still shared", s.volume("root").Shared || s.volume("data").Shared, false)
 		expectError(t, loser.hook("web", "prepare", disks...), "locked by host")
 		expect(t, "the host without the guest keeps", loser.Leftovers(), "[]")
 	}
@@ -108,6 +109,29 @@ func TestOnlyALiveMigrationSharesTheLock(t *testing.T) {
 	check(t, h2.hook("web", "migrate", "root")) // with --offline
 	check(t, os.WriteFile(h2.root+"/etc/libvirt/qemu/web.xml", nil, 0o600))
 	expectError(t, h2.hook("web", "prepare", "root"), "locked")
+}
+
+func TestAStartAfterAFailedMigrationIsStopped(t *testing.T) {
+	s, h1, h2 := newLibvirt(t, "root")
+	check(t, h1.hook("web", "prepare", "root"))
+	start := func(arguments string) error {
+		check(t, errors.Join(h2.hook("web", "migrate", "root"), h2.hook("web", "prepare", "root")))
+		h2.Sh("mkdir -p run/libvirt/qemu proc/42; printf 42 > run/libvirt/qemu/web.pid")
+		check(t, os.WriteFile(h2.root+"/proc/42/cmdline", []byte(strings.ReplaceAll(arguments, " ", "\x00")), 0o600))
+		err := h2.hook("web", "started", "root")
+		check(t, h2.hook("web", "release", "root"))
+		return err
+	}
+	check(t, start("qemu -S -incoming defer "))
+	check(t, start("")) // the process cannot be inspected
+	expectError(t, start("qemu -S -name guest=web-incoming "), "may still run on the source")
+	expect(t, "the hosts", s.volume("root").Hosts, "[h1]")
+	check(t, h1.Write("/dev/clade/root", "not fenced"))
+
+	check(t, errors.Join(h2.hook("web", "migrate", "root"), h2.hook("web", "restore", "root")))
+	expectError(t, h2.hook("web", "prepare", "root"), "locked")
+	check(t, h1.hook("web", "release", "root"))
+	check(t, errors.Join(h2.hook("web", "prepare", "root"), h2.hook("web", "started", "root")))
 }
 
 func TestSimultaneousStartsHaveOneWinner(t *testing.T) {

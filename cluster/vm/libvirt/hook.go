@@ -4,15 +4,13 @@
 // attachment is its lock: only the host that runs the guest is attached, and during a live
 // migration also the destination. The hook never calls libvirt, which would deadlock.
 //
-// Start with Run in hook.go.
+// Start with Run in hook.go. migration.go tells a live migration from a second start.
 package libvirt
 
 import (
 	"context"
 	"errors"
 	"io"
-	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -23,15 +21,8 @@ import (
 	"clade/cluster/vm"
 )
 
-const (
-	// arrivalMax limits the time between the migrate and prepare hooks, which follow each other
-	// within one call of libvirt.
-	arrivalMax = 20 * time.Second
-	// releaseMax outlasts a node's restart, but does not delay a shutdown for long.
-	releaseMax = 20 * time.Second
-
-	definitionsDir = "/etc/libvirt/qemu"
-)
+// releaseMax outlasts a node's restart, but does not delay a shutdown for long.
+const releaseMax = 20 * time.Second
 
 type guest struct {
 	*vm.Host
@@ -50,8 +41,12 @@ func Run(ctx context.Context, h vm.Host, connect func() (*client.Client, error),
 		return g.noteArrival(domain)
 	case "prepare":
 		return g.prepare(ctx, domain)
+	case "restore": // its QEMU would look like the destination of a migration
+		return g.forgetArrival()
+	case "started":
+		return g.confirmArrival()
 	case "release":
-		return errors.Join(vm.RemoveFile(g.arrivalFile()), g.release(ctx, ""))
+		return errors.Join(g.forgetArrival(), g.release(ctx, ""))
 	case "plug":
 		return g.plug(ctx, argument)
 	case "unplug":
@@ -61,28 +56,6 @@ func Run(ctx context.Context, h vm.Host, connect func() (*client.Client, error),
 }
 
 func (g guest) user() string { return "guest " + g.name }
-
-func (g guest) arrivalFile() string { return g.Path(vm.RunDir, url.PathEscape(g.name)+".arriving") }
-
-func (g guest) noteArrival(domain io.Reader) error {
-	disks, err := readDisks(domain)
-	if len(disks) == 0 {
-		return err
-	}
-	return errors.Join(os.MkdirAll(g.Path(vm.RunDir), 0o700), os.WriteFile(g.arrivalFile(), []byte("\n"), 0o600))
-}
-
-// arrives reports whether this start is the destination of a live migration. 'virsh migrate
-// --offline' also calls the migrate hook, but then only stores the guest's definition.
-func (g guest) arrives() (bool, error) {
-	note, err := os.Stat(g.arrivalFile())
-	if err != nil {
-		return false, vm.RemoveFile(g.arrivalFile())
-	}
-	definition, err := os.Stat(g.Path(definitionsDir, g.name+".xml"))
-	offline := err == nil && !definition.ModTime().Before(note.ModTime())
-	return !offline && time.Since(note.ModTime()) < arrivalMax, vm.RemoveFile(g.arrivalFile())
-}
 
 func (g guest) prepare(ctx context.Context, domain io.Reader) error {
 	disks, err := readDisks(domain)
@@ -187,5 +160,11 @@ func (g guest) release(ctx context.Context, volume string) error {
 	if g.Cluster, err = g.connect(); err != nil {
 		return err
 	}
-	return vm.Retry(ctx, min(releaseMax, g.Patience), func() error { return g.ReleaseAll(ctx, g.holds(volume)) })
+	err = vm.Retry(ctx, min(releaseMax, g.Patience), func() error { return g.ReleaseAll(ctx, g.holds(volume)) })
+	for _, c := range claims {
+		if err == nil && g.holds(volume)(c) && !c.Shared {
+			_ = g.endSharing(ctx, c) // otherwise the guest's next start does it
+		}
+	}
+	return err
 }
