@@ -256,6 +256,7 @@ func TestANodeRunsWithoutEverythingElse(t *testing.T) {
 	check(refusal.Usage, "there is no key")
 	n.edit("[admin]", "[admin")
 	check(refusal.Usage, "line")
+	n.edit("[admin", "[admin]") // with a syntax error, the node would not start
 
 	s = startServing(t, n.bin, "serve", "--dir", n.dir)
 	n.await(s, "degraded", "admin-https-closed", "admin-metrics-closed", "admin-page-closed", "admin-tcp-closed",
@@ -270,7 +271,6 @@ func TestANodeRunsWithoutEverythingElse(t *testing.T) {
 	}
 	n.writeCertificate("own.crt", "own.key", 13*24*time.Hour)
 	n.edit("\nfuture = 1", "")
-	n.edit("[admin", "[admin]")
 	os.Remove(n.path(datadir.DamagedDisksFile))
 	n.await(s, "healthy", "certificate")
 	n.writeCertificate("own.crt", "own.key", 15*24*time.Hour)

@@ -37,7 +37,8 @@ func TestRawImages(t *testing.T) {
 		{"a.img", makeExt + "truncate -s 2M out", "file system describes 4194304"},
 		{"a.img", `printf 'XFSB\0\0\20\0\0\0\0\0\0\0\4\0' > out`, "XFS file system describes 4194304"},
 		{"a.iso", `truncate -s 32K out; printf '\1CD001%74s\0\10\0\0%44s\0\10' >> out`, "describes 4194304"},
-		{"a.img", "head -c 512 gpt > out; truncate -s 4K out; tail -c +513 gpt >> out", "4 KiB sectors"},
+		{"a.img", "head -c 512 gpt > out; truncate -s 4K out; tail -c +513 gpt >> out; truncate -s 32M out",
+			"4 KiB sectors"},
 
 		{"a.img", "cp gpt out", ""},
 		{"grown", "cat gpt raw > out", ""},
