@@ -124,7 +124,12 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 	} else {
 		p := out.add("quorum", start+". A majority of the voters must be up; "+meanwhile,
 			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
-		if len(running) == 0 {
+		switch self := out.Node(out.Self); {
+		case len(running) > 0:
+		case there == 1 && self != nil && len(self.Paths) > 0 && !sanWorks(self.Paths):
+			// Its own cables are the likely cause. A recovery would fork a cluster that still works.
+			p.OrIf("only this node is cut off, the others still serve the volumes: check its cluster network too")
+		default:
 			p.OrIf("they are running, check the cluster network",
 				"the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
 		}

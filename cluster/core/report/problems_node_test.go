@@ -112,7 +112,7 @@ func TestNoLeader(t *testing.T) {
 		{"this node's cable is pulled", func(w *scene) {
 			w.isolate()
 			w.path(1).Carrier = false
-		}, "quorum urgent from node-1-san-0"},
+		}, "quorum urgent from node-1-san-0|only this node is cut off|!clade recover"},
 		{"the cable does not explain it while another node answers", func(w *scene) {
 			w.isolate()
 			w.path(1).Carrier, w.Connected = false, []raid.NodeID{4}

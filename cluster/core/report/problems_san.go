@@ -8,6 +8,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/membership/plan"
 )
 
 // sanProblems reports what is wrong on the SAN.
@@ -22,11 +23,39 @@ func (w *View) sanProblems(out *Status) {
 			paths = max(paths, len(x.Paths))
 		}
 	}
+	w.markDeadSAN(out)
 	for p := range paths {
 		w.hearingProblems(out, p)
 		out.sizeProblems(p)
 	}
 }
+
+// hasCarrier reports whether a running node is connected to any SAN path.
+func hasCarrier(x NodeStatus) bool {
+	return x.State == "up" && slices.ContainsFunc(x.Paths, func(p wire.PathReport) bool { return p.Carrier })
+}
+
+// markDeadSAN makes the problems of the SAN paths urgent if no node has one left. The volumes still
+// have their owners and disks then, so no other problem says that their hosts are stalled.
+func (w *View) markDeadSAN(out *Status) {
+	needsSAN := func(v *membership.Volume) bool { return plan.Needed(w.State, v)&plan.AoE != 0 }
+	if out.Leader == 0 || slices.ContainsFunc(out.Nodes, hasCarrier) ||
+		!slices.ContainsFunc(w.State.Volumes, needsSAN) {
+		return
+	}
+	const outage = "AoE hosts cannot reach any volume"
+	for i := range out.Problems {
+		if p := &out.Problems[i]; p.deadPath {
+			if p.Do == cableAdvice {
+				p.Do = "check the SAN's switch, then the cables"
+			}
+			p.Do += "; until then " + outage
+			p.urgent().risking(outage)
+		}
+	}
+}
+
+const cableAdvice = "check its cable or switch port"
 
 // interfaceProblem reports a SAN path that is down because of its interface, not its cable.
 func (s *Status) interfaceProblem(x *NodeStatus, p int) {
@@ -53,8 +82,11 @@ func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 		case !path.Carrier && path.Fault != "":
 			s.interfaceProblem(x, p)
 		case !path.Carrier:
-			s.add(PathKey(x.ID, p), "check its cable or switch port", "node %s has no carrier on SAN path %d", x.Name,
-				p).risking("hosts have one path less").
+			risk := "AoE hosts cannot reach it"
+			if sanWorks(x.Paths) {
+				risk = "hosts have one path less"
+			}
+			s.add(PathKey(x.ID, p), cableAdvice, "node %s has no carrier on SAN path %d", x.Name, p).risking(risk).
 				among(fmt.Sprintf("nodes have no carrier on SAN path %d", p), x.Name).deadPath = true
 		case !path.MTUOK:
 			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p),

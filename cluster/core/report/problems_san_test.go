@@ -206,3 +206,27 @@ func TestHostsInTrouble(t *testing.T) {
 		{"another target has a free address", func(w *scene) { w.Conflicts.Others = []OtherTarget{{Slot: 2}} }, "[]"},
 	})
 }
+
+func TestALostCarrierIsUrgentOnlyIfNoNodeHasOne(t *testing.T) {
+	unplugAll := func(w *scene) { w.eachPath(func(p *wire.PathReport) { p.Carrier = false }) }
+	risk := func(w *scene) string {
+		f := Findings(Judge(w.View).Problems)[0]
+		if f.Urgent {
+			return "urgent: " + f.Risk() + " -> " + f.Do
+		}
+		return f.Risk()
+	}
+	check(t, risk, []situation{
+		{"the only switch is dead", unplugAll, "urgent: AoE hosts cannot reach any volume|SAN's switch"},
+		{"one node is still connected", func(w *scene) {
+			unplugAll(w)
+			w.path(1).Carrier = true
+		}, "!urgent|!one path less"},
+		{"one of two switches is dead", func(w *scene) {
+			unplugAll(w)
+			for _, h := range w.Heard {
+				h.Said.Paths = append(h.Said.Paths, wire.PathReport{Carrier: true, MTUOK: true})
+			}
+		}, "^hosts have one path less$"},
+	})
+}
