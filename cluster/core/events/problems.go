@@ -88,7 +88,8 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 		newCause := exists && !open && roots[x.Key] == x.Key
 		becomesUrgent := x.Urgent && last.Severity != api.SeverityError
 		begins := newCause || becomesUrgent
-		ends := open && !exists
+		// The problems of a silent node's disks and links are out of sight, but not resolved.
+		ends := open && !exists && (id.node != "" || !o.Status.Hides(report.ObjectOf(id.key)))
 		responsible := id.node == self || (id.node == "" && leads)
 		if !responsible || (!begins && !ends) {
 			continue

@@ -86,3 +86,20 @@ func TestAnEventWithoutAnIDIsRejected(t *testing.T) {
 		t.Error("it was added")
 	}
 }
+
+func TestAProblemIsNotResolvedWhileItsNodeIsDown(t *testing.T) {
+	h := newHouse()
+	h.watch(1, 1, nil, report.Problem{Key: report.PathKey(3, 0), What: "n3 has no carrier"})
+	for _, state := range []string{"down", "up"} {
+		var p Problems
+		var added []api.Event
+		s := &report.Status{Self: 1, Leader: 1, Nodes: []report.NodeStatus{{ID: 3, State: state}}}
+		for range 5 {
+			h.nowMs += 1000
+			added = append(added, p.Step(h.log, "n1", &Observation{NowMs: h.nowMs, State: &h.state, Status: s})...)
+		}
+		if resolved := len(added) > 0; resolved != (state == "up") {
+			t.Errorf("while n3 is %s, the leader adds %+v", state, added)
+		}
+	}
+}
