@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -92,6 +93,33 @@ func (st *Status) checkDrain(ids []raid.NodeID, stop *report.StopStatus, warning
 		"already drained: %s; %s", strings.Join(stop.Drained, ", "), warning)
 }
 
+// yieldToOtherDrain undoes a drain that checkDrain would have refused, had it known of another one
+// that began simultaneously. Both may yield, but at least one does.
+func (g gateway) yieldToOtherDrain(ctx context.Context, before *Status, c membership.SetDraining,
+	ids []raid.NodeID) error {
+	st, err := g.latest(ctx)
+	if err != nil {
+		return err
+	}
+	n := st.Cluster.Node(c.Node)
+	if n == nil {
+		return nil
+	}
+	stop, warning := n.Stop, st.Cluster.StopWarning(n)
+	if m := st.Cluster.MachineOf(n.ID); c.Machine && m != nil {
+		stop, warning = m.Stop, st.Cluster.MachineWarning(m)
+	} else if x, err := findRack(st, n.Rack); c.Rack && err == nil {
+		stop, warning = x.Stop, rackOf(st, x).Warning
+	}
+	raced := func(x report.NodeStatus) bool { return !x.Draining && slices.Contains(stop.Drained, x.Name) }
+	refused := before.checkDrain(ids, stop, warning, api.DrainOptions{})
+	if refused == nil || !slices.ContainsFunc(before.Cluster.Nodes, raced) {
+		return nil
+	}
+	c.On = false
+	return cmp.Or(g.apply(ctx, &c, newResult(false)), refused)
+}
+
 // drain executes a command that drains the nodes ids. warning says why they must not be stopped.
 func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDraining, ids []raid.NodeID, warning string,
 	opt api.DrainOptions) (_ *api.Result, err error) {
@@ -109,6 +137,11 @@ func (g gateway) drain(ctx context.Context, st *Status, c *membership.SetDrainin
 	}
 	if err := g.apply(ctx, c, result); err != nil {
 		return nil, err
+	}
+	if !opt.DryRun && !opt.Force {
+		if err := g.yieldToOtherDrain(ctx, st, *c, ids); err != nil {
+			return nil, err
+		}
 	}
 	st = &after
 	if !opt.DryRun {
