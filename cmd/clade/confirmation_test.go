@@ -39,6 +39,7 @@ func TestAnAnswerHoldsOnlyForItsQuestion(t *testing.T) {
 		{"volume delete db", "volume trash off", "permanently deleted"},
 		{"volume delete db", "snapshot create db tuesday", "snapshots (2)"},
 		{"group delete vm", "group snapshot vm monday", "group snapshots (1)"},
+		{"disk detach 1", "volume create web --size 1MiB --thin", "e7.3"},
 	} {
 		if err := asks(c[0], c[1]); err == nil || !strings.Contains(err.Error(), c[2]) {
 			t.Fatalf("%s, after %s: %v", c[0], c[1], err)
@@ -51,6 +52,9 @@ func TestAnAnswerHoldsOnlyForItsQuestion(t *testing.T) {
 	run("volume clone db copy")
 	err := asks("volume delete db copy", "volume limit log --iops 5", "snapshot delete db@monday --yes")
 	if err != nil {
+		t.Fatal(err)
+	}
+	if err := asks("disk detach 1", "volume delete web --yes"); err != nil {
 		t.Fatal(err)
 	}
 }

@@ -387,7 +387,13 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 			effect := fmt.Sprintf("Disk %d (%s) is not used until it is attached again. %s",
 				d.ID, d.Place(), stopText(d.NeededBy))
 			c := &membership.DiskSetState{Disk: d.ID, Gen: s.AttachGens[d.ID], State: membership.DiskDetached}
-			if err := f.propose(cmd, env, c, effect); err != nil || f.dryRun {
+			if f.dryRun {
+				return env.rehearse(cmd, c, effect)
+			}
+			if err := confirmDetach(cmd, env, f.yes, d, effect); err != nil {
+				return err
+			}
+			if err := env.node.propose(cmd.Context(), c); err != nil {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"disk": d.ID, "detached": true}, func(w io.Writer) {
@@ -398,6 +404,24 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		}),
 	}
 	return f.add(cmd)
+}
+
+// confirmDetach asks the question. The answer does not hold if further volumes have come to depend
+// on the disk meanwhile, as when another disk has failed.
+func confirmDetach(cmd *cobra.Command, env *commandEnv, yes bool, d *report.DiskStatus, effect string) error {
+	if err := cli.Confirm(cmd, yes, "%s", effect); err != nil || yes {
+		return err
+	}
+	_, now, err := lookUp(cmd.Context(), env.node, d.UUID, findDisk)
+	if err != nil {
+		return err
+	}
+	if slices.ContainsFunc(now.NeededBy, func(v string) bool { return !slices.Contains(d.NeededBy, v) }) {
+		return refusal.Fail(refusal.Refused, "Review the new effect, and confirm again",
+			"nothing was done, because the effect has changed since it was shown. Disk %d would not be used until "+
+				"it is attached again. %s", d.ID, stopText(now.NeededBy))
+	}
+	return nil
 }
 
 // stopsShown bounds how many volumes are named in a question.
