@@ -47,12 +47,13 @@ func TestStatusNamesASnapshotThatHoldsTrimmedBlocks(t *testing.T) {
 	s.fillSlot(2, 0, 256, 0)
 	l.crowd(0)
 	s.fillUntilFull(1, 0)
-	for _, p := range l.box(1).status().Problems {
-		if strings.HasSuffix(p.Key, "-room-full") && strings.Contains(p.Do, "1.0 MiB: clade snapshot delete e7.2@old") {
+	holders := l.box(1).status().Capacity.Holders
+	for _, h := range holders {
+		if h.Bytes >= 1<<20 && strings.Contains(h.Do, "clade snapshot delete e7.2@old") {
 			return
 		}
 	}
-	t.Errorf("the problems are %+v", l.box(1).status().Problems)
+	t.Errorf("the holders are %+v", holders)
 }
 
 // giveWay chooses --when-full delete for volumes without a schedule.

@@ -367,7 +367,7 @@ func TestStatusNamesWhatHoldsTheSpace(t *testing.T) {
 	}
 	alerts := status.Alerts()
 	if status.Health != "degraded" || alerts[0].Key != report.CapacityKey ||
-		!strings.Contains(alerts[0].Do, "clade snapshot delete e7.2@"+names[2]) {
+		!strings.Contains(alerts[0].Do, "largest volume is other") { // the snapshots are far too small to help
 		t.Errorf("a full, overcommitted cluster is %s: %+v", status.Health, alerts)
 	}
 }

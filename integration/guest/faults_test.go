@@ -155,6 +155,7 @@ func (w *work) upgrade() (longestMs float64) {
 		w.healthy()
 	}
 	w.clade("upgrade finish --yes")
+	w.clade("volume default-access open") // as in a new lab
 	return max(longestMs, w.progress(30))
 }
 
