@@ -117,18 +117,23 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 		start = "check that this node reaches the others"
 	}
 	const meanwhile = "until then no volume is served, and hosts keep trying"
+	// A node that hears no other cannot tell whether the others have a quorum.
+	self, ifAlone := out.Node(out.Self), ""
+	if there == 1 && self != nil && len(out.Nodes) > 2 {
+		ifAlone = "only " + self.Name + " is cut off, the others still serve the volumes: check its cluster cable"
+	}
 	if running := w.cutOffNodes(out); len(running) > 0 && !moved {
 		out.add("quorum", clusterNetworkAdvice+"; "+meanwhile, "no quorum: the cluster network has failed; "+
 			"%d of %d nodes can be heard there, but the SAN also carries frames from %s", there, len(out.Nodes),
-			nodeNames(running)).urgent().briefly("no quorum: the cluster network has failed")
+			nodeNames(running)).urgent().briefly("no quorum: the cluster network has failed").OrIf(ifAlone)
 	} else {
 		p := out.add("quorum", start+". A majority of the voters must be up; "+meanwhile,
 			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
-		switch self := out.Node(out.Self); {
+		switch {
 		case len(running) > 0:
 		case there == 1 && self != nil && len(self.Paths) > 0 && !sanWorks(self.Paths):
 			// Its own cables are the likely cause. A recovery would fork a cluster that still works.
-			p.OrIf("only this node is cut off, the others still serve the volumes: check its cluster network too")
+			p.OrIf(ifAlone)
 		default:
 			p.OrIf("they are running, check the cluster network",
 				"the data directories of a majority are lost permanently, stop all nodes, then: clade recover")

@@ -112,7 +112,14 @@ func TestNoLeader(t *testing.T) {
 		{"this node's cable is pulled", func(w *scene) {
 			w.isolate()
 			w.path(1).Carrier = false
-		}, "quorum urgent from node-1-san-0|only this node is cut off|!clade recover"},
+		}, "quorum urgent from node-1-san-0|only n1 is cut off|!clade recover"},
+		{"this node hears the others only on the SAN", func(w *scene) {
+			w.isolate()
+			w.deafen(1, 2, 3, 4)
+			for i := range w.said(1).Silent {
+				w.said(1).Silent[i].Ns = 0
+			}
+		}, "the cluster network has failed|only n1 is cut off|!clade recover"},
 		{"the cable does not explain it while another node answers", func(w *scene) {
 			w.isolate()
 			w.path(1).Carrier, w.Connected = false, []raid.NodeID{4}
