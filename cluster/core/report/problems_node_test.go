@@ -49,11 +49,11 @@ func TestMissingNodes(t *testing.T) {
 		{"a new cluster waits for its machines", func(w *scene) {
 			w.build(w.cluster.T, "---")
 			w.State.Defaults.AwaitedNodes = 5
-		}, "[awaited-nodes, open info]|5 of its machines"},
+		}, "[awaited-nodes]|5 of its machines"},
 		{"a node of a cluster without volumes", func(w *scene) {
 			w.build(w.cluster.T, "---")
 			w.kill(3)
-		}, "[node-3, open info]|--replace"},
+		}, "[node-3]|--replace"},
 	})
 }
 
