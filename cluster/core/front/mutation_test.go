@@ -30,6 +30,7 @@ func TestMutations(t *testing.T) {
 		"PASS_OLD":        "TestAFrameFromBeforeTheTakeoverIsNotPassedOn",
 		"PASS_RETURNED":   "TestAVolumeThatReturnsDoesNotBothPassAndExecuteAWrite",
 		"PASS_UNREAD":     "TestACopyInTheKernelDoesNotUndoAForwardedWrite",
+		"PASS_OPENING":    "TestACopyThatOpensTheIntakeDoesNotUndoAForwardedWrite",
 		"WRITE_ORDER":     "TestAWriteThatIsDeliveredLateDoesNotUndoANewerOne",
 		"OCCUPANT_UNSURE": "TestOnlyANodeThatKnowsNamesTheOccupant",
 	})
