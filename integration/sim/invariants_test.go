@@ -1,6 +1,7 @@
 package sim
 
 import (
+	"slices"
 	"strings"
 	"testing"
 
@@ -175,5 +176,32 @@ func TestInvariantsNoticeARecordOfAFormerStream(t *testing.T) {
 	b.s.view.Start, b.s.view.Stream = 1, 5 // as if it had begun another one before
 	if got := b.outcome(func() { b.c.stepped(b.d, asked, replies) }); !strings.Contains(got, "I11") {
 		t.Errorf("want I11, got %q", got)
+	}
+}
+
+// The final check reads one volume from the disks while the hosts of another are still reading.
+func TestARawReadLosesNoReplyOfAnOwner(t *testing.T) {
+	b := newBadState(t)
+	env := raid.Envelope{Vol: 1, Disk: 1, Epoch: 1, Stream: 4, From: 2}
+	read := func(id uint64) *raid.ReqRead {
+		q := &raid.ReqRead{Envelope: env, Gen: 1, Count: 1}
+		q.ID = id
+		return q
+	}
+	b.d.disk.Step(1, []raid.DiskRequest{&raid.ReqShards{Envelope: env, Shards: []raid.ShardRef{{Gen: 1, Regions: 1}}},
+		&raid.ReqStart{Envelope: env}})
+	b.d.disk.Hurry(true) // the disk leaves the Regions, and the owner's Read behind it, to its next caller
+	if out := b.d.disk.Step(2, []raid.DiskRequest{&raid.ReqRegions{Envelope: env}, read(7)}); len(out) > 0 {
+		t.Fatalf("the disk answers immediately: %+v", out)
+	}
+	b.d.disk.Hurry(false)
+	b.d.unblockedNs = second // so that the replies stay in the driver's outbox
+	if _, err := b.d.rawRead(read(8)); err != nil {
+		t.Fatal(err)
+	}
+	for id, want := range map[uint64]bool{7: true, 8: false} {
+		if got := slices.ContainsFunc(b.d.outbox, func(r raid.DiskReply) bool { return r.ID == id }); got != want {
+			t.Errorf("the reply to Read %d is delivered: %t", id, got)
+		}
 	}
 }

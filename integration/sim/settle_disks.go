@@ -3,13 +3,13 @@ package sim
 import (
 	"bytes"
 	"fmt"
+	"slices"
 
 	"github.com/klauspost/reedsolomon"
 
 	"clade/aoe/initiator/load/register"
 	"clade/membership"
 	"clade/raid"
-	"clade/store"
 )
 
 // settle looks at what is left when everything is at rest: on every disk, not through the owner's cache. All k+m blocks of every
@@ -253,23 +253,28 @@ func (w *world) rawRead(v *raid.Volume, pl raid.Placement, x, first uint32, comm
 		return nil, fmt.Errorf("no process has it open")
 	}
 	start := d.streams[v.ID]
-	return rawReadFrom(d.disk, d.p.now(), &raid.ReqRead{Envelope: raid.Envelope{Vol: v.ID, Disk: pl.Disk, Epoch: v.Epoch, Stream: start.Stream, ID: 1 << 60},
-		S: commit, Extent: x, Gen: pl.Gen, First: first, Count: raid.BlocksPerRegion})
+	return d.rawRead(&raid.ReqRead{
+		Envelope: raid.Envelope{Vol: v.ID, Disk: pl.Disk, Epoch: v.Epoch, Stream: start.Stream, ID: 1 << 60},
+		S:        commit, Extent: x, Gen: pl.Gen, First: first, Count: raid.BlocksPerRegion})
 }
 
-func rawReadFrom(d *store.Disk, nowNs int64, q *raid.ReqRead) ([][]byte, error) {
-	out := d.Step(nowNs, []raid.DiskRequest{q})
+// rawRead executes a Read immediately. That also ends the reads that owners have in flight, whose
+// replies are delivered as usual: a stream loses no reply, so owners rely on getting each one.
+func (d *driver) rawRead(q *raid.ReqRead) ([][]byte, error) {
+	out := cloneReplies(d.disk.Step(d.p.now(), []raid.DiskRequest{q}))
 	for range 100 { // the device may read by itself
-		out = append(out, d.EndReads()...)
+		out = append(out, d.disk.EndReads()...)
 	}
-	for _, r := range out {
-		switch {
-		case r.ID != q.Env().ID:
-		case r.Kind == raid.RepRead && len(r.Blocks) == int(q.Count):
-			return r.Blocks, nil
-		default:
-			return nil, fmt.Errorf("it answers kind %d, nack %d, %s", r.Kind, r.Nack, r.Err)
-		}
+	i := slices.IndexFunc(out, func(r raid.DiskReply) bool { return r.ID == q.ID })
+	if i < 0 {
+		return nil, fmt.Errorf("it does not answer")
 	}
-	return nil, fmt.Errorf("it does not answer")
+	r := out[i]
+	if others := slices.Delete(out, i, i+1); len(others) > 0 {
+		d.deliver(others)
+	}
+	if r.Kind != raid.RepRead || len(r.Blocks) != int(q.Count) {
+		return nil, fmt.Errorf("it answers kind %d, nack %d, %s", r.Kind, r.Nack, r.Err)
+	}
+	return r.Blocks, nil
 }
