@@ -97,9 +97,14 @@ func init() {
 	stories["REPL_SALVAGED_TRANSFER"] = func(w *world, prod, dr *side) {
 		w.replicate()
 		w.direct(prod).write()
-		_ = w.direct(dr).transfer(w.begin(dr)) // it lacks only its end
+		pull, point := w.begin(dr), dr.seen.Link.Current
+		_ = w.direct(dr).transfer(pull) // it lacks only its end
 		dr.takeBackup()
 		w.salvage(dr)
+		_, _ = w.direct(dr).execute(dr, Request{Op: OpEnd, Link: link, Pull: pull})
+		has := dr.list()
+		expect(incoming(&has) == none && has.Link.Current == point && find(&has, point).Same,
+			"a salvaged replica keeps the blocks of a transfer that began earlier")
 		w.catchUp()
 	}
 }
