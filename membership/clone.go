@@ -42,6 +42,18 @@ type Origin struct {
 	State      OriginState `json:"state"`
 	Changes    uint32      `json:"changes,omitempty"`      // counts the Flatten commands
 	OutOfSpace bool        `json:"out_of_space,omitempty"` // full disks cancelled the last flatten
+
+	// Salvages counts the salvages of ancestors while the clone depended on them. Each one may have
+	// changed the blocks that it inherits.
+	Salvages uint32 `json:"salvages,omitempty"`
+}
+
+// OriginSalvages returns Origin.Salvages, or 0 if the volume is not a clone.
+func (v *Volume) OriginSalvages() uint32 {
+	if v.Origin == nil {
+		return 0
+	}
+	return v.Origin.Salvages
 }
 
 // Pins reports whether the origin keeps its snapshot and its parent from being deleted. o may be
@@ -141,6 +153,16 @@ func Ancestors(volumes []*Volume, v *Volume) (out []*Volume) {
 	return out
 }
 
+// countOriginSalvage notes a volume's salvage in all clones that depend on it.
+func (s *State) countOriginSalvage(id raid.VolumeID) {
+	for _, v := range Descendants(s.Volumes, id) {
+		clone := *v
+		clone.Origin = new(*v.Origin)
+		clone.Origin.Salvages++
+		s.putVolume(&clone)
+	}
+}
+
 // CheckClones returns an error if clones depend on the volume.
 func (c *Delete) CheckClones(s *State) error {
 	live, trashed := ClonesOf(s.Volumes, c.Vol).SplitTrashed()
@@ -160,7 +182,12 @@ type Clone struct {
 // CommandType returns the tag on the wire.
 func (*Clone) CommandType() string { return "clone" }
 
-func (c *Clone) needs() Capability { return max(CapClones, c.Volume.needs()) }
+func (c *Clone) needs() Capability {
+	if c.Origin.Salvages != 0 {
+		return max(CapOriginSalvages, c.Volume.needs())
+	}
+	return max(CapClones, c.Volume.needs())
+}
 
 // WithDefaults returns the description of a clone of a snapshot with the given size. What c leaves
 // out is taken from the parent and the snapshot.

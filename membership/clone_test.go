@@ -128,3 +128,31 @@ func TestOnlyNewContentsGetPhysicalBlocksOf4KiB(t *testing.T) {
 		}
 	}
 }
+
+func TestASalvageIsCountedInTheClonesThatDependOnTheVolume(t *testing.T) {
+	for _, c := range []struct {
+		level   Capability
+		salvage bool
+		want    uint32
+	}{{CapOriginSalvages, true, 1}, {CapOriginSalvages, false, 0}, {CapOriginSalvages - 1, true, 0}} {
+		m := servedAt(t, int(c.level))
+		child, flat := m.clone(1, 8), m.clone(1, 9)
+		grandchild, childOfFlat := m.clone(child, 10), m.clone(flat, 11)
+		m.must(1, &Flattened{Vol: flat, Epoch: 1})
+
+		d := m.s.Volume(1).Data
+		d.Active, d.Epoch, d.RewindTo, d.Salvage = false, d.RewindEpoch(), d.Disks(), c.salvage
+		activate := raid.VolumeCommand{Kind: raid.CmdActivate, Vol: 1, Epoch: d.Epoch, Ver: d.Ver, F: d.Disks(),
+			Rewind: true, End: 1}
+		if c.salvage {
+			activate.ParityFrom = 1
+		}
+		m.must(1, volCmd(activate))
+		want := map[raid.VolumeID]uint32{child: c.want, grandchild: c.want, flat: 0, childOfFlat: 0}
+		for id, n := range want {
+			if got := m.s.Volume(id).OriginSalvages(); got != n {
+				t.Errorf("%+v: volume %d counts %d salvages, want %d", c, id, got, n)
+			}
+		}
+	}
+}

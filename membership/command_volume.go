@@ -171,6 +171,9 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 			s.Groups.noteFenced(c.Vol)
 			w.Origin = s.originForRewind(v)
 		}
+		if d.Salvages != v.Data.Salvages && s.Has(CapOriginSalvages) {
+			s.countOriginSalvage(c.Vol)
+		}
 		if w.GivenUp = nil; v.Data.Swapped {
 			w.Retries = 0
 			w.forgetAllocations(v.Data.Disks().Minus(d.Disks()))

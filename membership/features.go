@@ -145,6 +145,8 @@ const (
 
 	CapSnapshotRules Capability = 17 // SnapshotRule; SetSchedule.Monthly and Delete
 	CapSeals         Capability = 17 // the tree blocks of a block map identify themselves
+
+	CapOriginSalvages Capability = 17 // Origin.Salvages
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -17,6 +17,8 @@ type Origin struct {
 	Blocks uint64 // size of the snapshot
 	Strict bool   // the volume does not trust its lease, so its disks confirm inherited reads too
 	Pinned bool   // the snapshot is kept for the clone, because no flatten has been reported as complete
+
+	Salvages uint32 // of the volumes that the clone inherits from: see revocation.go
 }
 
 // cloneHead is the clone's region of the head.

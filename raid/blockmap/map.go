@@ -256,6 +256,7 @@ func (m *Map) loadHead() bool {
 		return false
 	}
 	m.known = true
+	m.revokeInherited()
 	m.startSealing()
 	return true
 }

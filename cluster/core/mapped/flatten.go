@@ -139,8 +139,12 @@ func (f *Flattener) propose(c membership.Body) bool {
 }
 
 // mayDiscard reports whether the ancestors can still supply every block that was copied. That takes
-// a reply of the parent, because after a recovery the state may name a snapshot that is gone.
+// a reply of the parent, because after a recovery the state may name a snapshot that is gone. After
+// the salvage of an ancestor, its blocks may differ from the copies, or be lost.
 func (f *Flattener) mayDiscard() bool {
+	if f.v.Conf.OriginSalvages() > 0 {
+		return false
+	}
 	o := &f.v.Map.Origin
 	r := o.report()
 	readable := r != nil && o.answeredNs != 0 && !r.Missing && !r.Silent && !r.Unreadable
@@ -182,6 +186,9 @@ func flatten(c *snapshotCall) {
 		c.end(nil, errors.New("it is not a clone, so there is nothing to flatten"))
 	case c.q.Cancel && !o.Pins():
 		c.end(nil, errors.New("its flatten has completed, so it cannot be cancelled"))
+	case c.q.Cancel && o.State == membership.Flattening && c.v.Conf.OriginSalvages() > 0:
+		c.end(nil, errors.New("its flatten cannot be cancelled: a volume that it inherits from was salvaged, "+
+			"and may no longer have the blocks that were copied"))
 	case !o.Pins(), c.q.Cancel && o.State == membership.Linked && !o.OutOfSpace,
 		!c.q.Cancel && o.State == membership.Flattening:
 		c.end(c.reply(), nil)

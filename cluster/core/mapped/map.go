@@ -64,6 +64,7 @@ func newMap(v *Volume) *Map {
 	cfg.BatchBlocks, cfg.DurableNs = v.Owner.BatchBlocks, v.node.DurableNs
 	cfg.Seals, cfg.Origin.Pinned = v.node.allowsSeals(), v.Conf.Origin.Pins()
 	if o := v.Conf.Origin; o != nil {
+		cfg.Origin.Salvages = v.Conf.OriginSalvages()
 		cfg.Inherited = func(block uint64, background bool) []byte { return v.Map.Origin.cached(block, background) }
 		cfg.Origin.Blocks, cfg.Origin.Strict = (o.SizeBytes+raid.BlockBytes-1)/raid.BlockBytes, v.Conf.Strict
 	}

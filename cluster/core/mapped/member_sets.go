@@ -142,7 +142,7 @@ func (g *Member) ofBackup(s blockmap.Snapshot) bool {
 
 // salvagedBackup reports whether a snapshot is one that reconcile has yet to take from its backup.
 func (g *Member) salvagedBackup(id [16]byte) bool {
-	if g.v.Conf.Data.Salvages == 0 {
+	if g.v.salvages() == 0 {
 		return false
 	}
 	have, _ := g.v.Map.Blocks.Snapshots.Have()

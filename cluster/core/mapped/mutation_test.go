@@ -15,5 +15,8 @@ func TestMutations(t *testing.T) {
 		"POINTS_WAIT":    "TestAFullVolumeDeletesNothingByDefault",
 		"ORIGIN_REWOUND": "TestARewindOfTheParentEmptiesTheCache",
 		"B31":            "TestASalvageEndsTheSetOfABackup",
+
+		"SALVAGED_ORIGIN": "TestTheSalvageOfAParentRevokesTheSnapshotsOfItsClone",
+		"SALVAGED_COPIES": "TestACancelledFlattenKeepsItsCopiesAfterTheSalvageOfTheParent",
 	})
 }

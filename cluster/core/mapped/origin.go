@@ -159,6 +159,9 @@ func (o *Origin) DropWaiting() {
 	}
 }
 
+// salvages counts the salvages that may have changed the volume's snapshots.
+func (v *Volume) salvages() uint32 { return v.Conf.Data.Salvages + v.Conf.OriginSalvages() }
+
 // FollowFamily tells the parent and the clones of a volume, as far as they are owned here, that its
 // state has changed from was. A deleted volume keeps its last state.
 func (v *Volume) FollowFamily(was *membership.Volume) {
@@ -171,6 +174,7 @@ func (v *Volume) FollowFamily(was *membership.Volume) {
 	}
 	if v.Map != nil { // it is older than the Activate of a salvage
 		v.Map.Blocks.SetSalvages(now.Data.Salvages)
+		v.Map.Blocks.SetOriginSalvages(now.OriginSalvages())
 	}
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
 		v.Map.Origin.DropWaiting()

@@ -37,7 +37,7 @@ func (r *replicationCall) next() {
 func (r *replicationCall) plan(has *blockmap.Result) (*blockmap.Edit, error) {
 	c, local := r.call, &r.steps.Local
 	local.NowMs, local.SizeBytes, local.Fenced = c.node.nowMs(), c.v.Conf.SizeBytes(), c.closes
-	local.Rewinds = c.v.Conf.Data.Rewinds
+	local.Rewinds = c.v.Conf.Data.Rewinds + c.v.Conf.OriginSalvages()
 	if local.NowMs == 0 {
 		return nil, blockmap.ErrBusy
 	}

@@ -67,3 +67,70 @@ func TestASalvageEndsTheSetOfABackup(t *testing.T) {
 	_, err := v.tryStep(read)
 	expectError(t, err, "deleted")
 }
+
+// salvageOrigin counts the salvage of an ancestor in a clone whose owner keeps running.
+func (v *served) salvageOrigin() {
+	was := *v.Conf
+	v.Conf.Origin = new(*was.Origin)
+	v.Conf.Origin.Salvages++
+	v.FollowFamily(&was)
+}
+
+// A backup may have read inherited blocks that the parent then lost with its drives' caches.
+func TestTheSalvageOfAParentRevokesTheSnapshotsOfItsClone(t *testing.T) {
+	for _, failover := range []bool{false, true} {
+		clone := newVolumeWithA(t).clone("a")
+		changes := func(base, s blockmap.Snapshot) error {
+			h := streamOf(s)
+			h.Base = base.ID
+			_, err := clone.tryStep(wire.TransferRequest{Step: wire.StepChanges, Stream: h})
+			return err
+		}
+		older, old := clone.take("older", 0), clone.take("old", 0)
+		expectError(t, changes(older, old), "")
+		if clone.salvageOrigin(); failover { // before any change has stored the revocation
+			clone.restart()
+		}
+		expectError(t, changes(older, old), "send a full stream")
+		first := clone.take("first", 0)
+		clone.restart()
+		second := clone.take("second", 0)
+		expectError(t, changes(old, first), "send a full stream")
+		expectError(t, changes(first, second), "")
+		clone.expectBlock(0, 1)
+	}
+}
+
+func TestTheSalvageOfAParentEndsTheBackupOfItsClone(t *testing.T) {
+	clone := newVolumeWithA(t).clone("a")
+	clone.takeBackup()
+	read := wire.TransferRequest{Step: wire.StepRead, Stream: streamOf(clone.stored()[0]),
+		Spans: []wire.Span{{Bytes: 512}}}
+	clone.step(read)
+	clone.raftDown = true
+	clone.salvageOrigin()
+	_, err := clone.tryStep(read)
+	expectError(t, err, "deleted")
+	clone.run(2 * lookNs)
+	expect(t, "lost", len(proposals[*membership.SetLose](clone.rig)) > 0, true)
+}
+
+// Without its copies, the clone and its snapshots would change to what the parent has now.
+func TestACancelledFlattenKeepsItsCopiesAfterTheSalvageOfTheParent(t *testing.T) {
+	for _, salvaged := range []bool{false, true} {
+		_, clone := newHalfFlattened(t)
+		clone.Map.Flatten.Follow(FlattenConditions{}, clone.log)
+		cancel := request{Op: wire.SnapshotFlatten, Cancel: true}
+		clone.must(cancel)
+		if salvaged {
+			clone.salvageOrigin()
+		}
+		clone.Map.Flatten.Follow(FlattenConditions{AncestorsHealthy: true}, clone.log)
+		clone.run(2 * second)
+		expect(t, "the copies are kept", clone.Map.Flatten.copied() > 0, salvaged)
+
+		clone.must(request{Op: wire.SnapshotFlatten})
+		_, err := clone.ask(cancel)
+		expect(t, "another cancellation is refused", err != nil, salvaged)
+	}
+}

@@ -220,7 +220,7 @@ func snapshotOf(v *Volume, s *blockmap.Snapshot) wire.Snapshot {
 	out.Temporary, out.Received = s.Flags&blockmap.Temporary != 0, s.Flags&blockmap.Received != 0
 	out.History = replication.InHistory(s)
 	if s.Salvaged() {
-		sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d %d", s.ID, v.node.Cluster, v.ID, v.Conf.Data.Salvages))
+		sum := sha256.Sum256(fmt.Appendf(nil, "%x %x %d %d", s.ID, v.node.Cluster, v.ID, v.salvages()))
 		out.SalvagedID = hex.EncodeToString(sum[:len(s.ID)])
 	}
 	if x := v.Conf.ExportOf(s.ID); x != nil {
