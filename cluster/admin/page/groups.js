@@ -169,10 +169,11 @@ function snapshotList(g) {
 /** @param {Status} s @param {api.Group} g @param {Volume[]} members */
 function snapshotsCard(s, g, members) {
   const { all, error } = snapshotList(g);
-  const kept = keptText(g.schedule);
+  const [kept, ruled] = [g.schedule, members[0]?.room?.schedule_by_rules].map(keptText);
+  const schedules = [kept && `the schedule keeps ${kept}`, ruled && `schedules for many volumes keep ${ruled}`];
   return card(
     "snapshots",
-    ["Group snapshots ", quiet(kept ? `the schedule keeps ${kept}` : "no schedule")],
+    ["Group snapshots ", quiet(schedules.filter(Boolean).join("; ") || "no schedule")],
     [action("Schedule", () => schedule(g)), action("Take snapshot", () => snapshot(g), "primary")],
     el("p", { class: "error", hidden: !error }, `The group snapshots cannot be listed: ${error}`),
     all &&

@@ -79,19 +79,28 @@ func (s Groups) PreviewSchedule(ctx context.Context, name string, x api.Schedule
 	if err != nil {
 		return nil, err
 	}
-	result := describeGroupSchedule(g, api.Schedule(c.Schedule), have)
+	state, err := s.service.node.State(ctx)
+	if err != nil {
+		return nil, err
+	}
+	old, want := wire.Schedule(g.Schedule), wire.Schedule(c.Schedule)
+	if row := state.Groups.Group(c.Group); row != nil {
+		ruled := wire.Schedule(state.ScheduleOf(&membership.Group{Volumes: row.Volumes}))
+		old, want = atLeast(old, ruled), atLeast(want, ruled)
+	}
+	result := describeGroupSchedule(g.Name, old, want, have)
 	return result, s.cluster.apply(ctx, c, result)
 }
 
 // describeGroupSchedule returns the effects of a group's new schedule on its snapshots.
-func describeGroupSchedule(g *api.Group, want api.Schedule, have []api.GroupSnapshot) *api.Result {
+func describeGroupSchedule(group string, old, want wire.Schedule, have []api.GroupSnapshot) *api.Result {
 	var scheduled []blockmap.Snapshot
 	for _, x := range have {
 		if x.Kind == api.GroupSnapshotScheduled {
 			scheduled = append(scheduled, blockmap.Snapshot{Name: x.Name, TimeMs: x.CreatedMs})
 		}
 	}
-	return describeScheduleChange("Group "+g.Name, wire.Schedule(g.Schedule), wire.Schedule(want), scheduled)
+	return describeScheduleChange("Group "+group, old, want, scheduled)
 }
 
 // describeScheduleChange takes the scheduled snapshots oldest first.

@@ -93,3 +93,23 @@ func TestOnlyRaisingALongLockIsALoss(t *testing.T) {
 		}
 	}
 }
+
+func TestAPromotionSchedulesSnapshotsBesideAScheduleForAllVolumes(t *testing.T) {
+	forVolumeAndGroup(t, "promote", func(t *testing.T, f *fakeSite, add adder) {
+		ref := add("db", replica(idle))
+		for _, v := range f.status.Cluster.Volumes {
+			v.Space.Ruled = &wire.Schedule{Monthly: 1}
+		}
+		for _, schedule := range []bool{true, false} {
+			opt := api.PromoteOptions{DryRun: true, Force: true, Schedule: schedule}
+			result, err := f.service.Replication.Promote(t.Context(), ref, opt)
+			if err != nil {
+				t.Fatal(err)
+			}
+			text := strings.Join(append(result.Effects, result.Warnings...), " ")
+			if strings.Contains(text, "24 hourly") != schedule || strings.Contains(text, "no snapshot schedule") {
+				t.Errorf("with schedule %v: %s", schedule, text)
+			}
+		}
+	})
+}

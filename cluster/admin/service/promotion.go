@@ -50,7 +50,7 @@ func (r *Replication) Promote(ctx context.Context, ref Ref, opt api.PromoteOptio
 	if err != nil {
 		return nil, err
 	}
-	schedules := opt.Schedule && !it.scheduled()
+	schedules := opt.Schedule && !it.scheduled(opt)
 	var result *api.Result
 	switch {
 	case !it.all(isPrimary):
@@ -256,7 +256,7 @@ func (p *promotion) describeForced(result *api.Result, now time.Time) {
 	if !p.it.stopped() {
 		result.Warnings = append(result.Warnings, otherSideWarning(x, own))
 	}
-	if !p.opt.Schedule && !p.it.scheduled() {
+	if !p.opt.Schedule && !p.it.scheduled(p.opt) {
 		result.Warnings = append(result.Warnings, "It has no snapshot schedule, and gets no recovery points while "+
 			"it is not replicated. To protect it: "+p.it.scheduleCommand())
 	}
@@ -307,12 +307,14 @@ func (it *replicated) rollback(snapshot string) string {
 }
 
 // scheduled reports whether a schedule takes snapshots of all members while they are primary.
-func (it *replicated) scheduled() bool {
+// Schedules for labels or for all volumes do not count if the promotion asks for a schedule: they
+// may keep far less than the recovery points did.
+func (it *replicated) scheduled(opt api.PromoteOptions) bool {
 	if it.group != nil && !wire.Schedule(it.group.Schedule).Off() {
 		return true
 	}
 	return it.all(func(v *report.VolumeStatus) bool {
-		return v.Space != nil && (!v.Space.Schedule.Off() || v.Space.Ruled != nil)
+		return v.Space != nil && (!v.Space.Schedule.Off() || (v.Space.Ruled != nil && !opt.Schedule))
 	})
 }
 

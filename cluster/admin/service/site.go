@@ -271,7 +271,7 @@ func (c *siteContents) afterPromotion(promoted []*replicated, opt api.PromoteOpt
 		}
 		forced := opt.Force && it.link.Role == api.RoleReplica
 		diverges = diverges || (forced && !it.link.Own && !it.stopped())
-		if (forced || opt.Schedule) && !it.scheduled() {
+		if (forced || opt.Schedule) && !it.scheduled(opt) {
 			unscheduled = append(unscheduled, report.NearSide(it.link))
 		}
 		for _, v := range it.members {

@@ -174,7 +174,8 @@ A scheduled group snapshot expires, or is deleted by --when-full delete, only as
 			}
 			show := func(have *api.Schedule) error {
 				return env.out.print(cmd, have, func(w io.Writer) {
-					fmt.Fprintf(w, "group %s %s\n", g.Name, service.ScheduleText(wire.Schedule(*have)))
+					fmt.Fprintf(w, "group %s %s%s\n", g.Name, service.ScheduleText(wire.Schedule(*have)),
+						groupRulesText(cmd, env.node, g))
 				})
 			}
 			if want == g.Schedule && !f.dryRun {

@@ -47,11 +47,24 @@ func (f *scheduleFlags) scheduleByRule(cmd *cobra.Command, env *commandEnv, rule
 	})
 }
 
-// printRulesOf says what schedules for labels or for all volumes add to a volume's own.
-func printRulesOf(w io.Writer, v *report.VolumeStatus) {
-	if v.Space != nil && v.Space.Ruled != nil {
-		fmt.Fprintln(w, "by schedules for labels or for all volumes, it", service.ScheduleText(*v.Space.Ruled))
+// rulesText follows a volume's own schedule with what those for labels or for all volumes add.
+func rulesText(v *report.VolumeStatus) string {
+	if v.Space == nil || v.Space.Ruled == nil {
+		return ""
 	}
+	return "; by schedules for labels or for all volumes, it " + service.ScheduleText(*v.Space.Ruled)
+}
+
+// groupRulesText is rulesText for a group. Rules select all of its members or none.
+func groupRulesText(cmd *cobra.Command, t *Target, g *api.Group) string {
+	if len(g.Volumes) == 0 {
+		return ""
+	}
+	v, err := t.volumes().find(cmd.Context(), g.Volumes[0])
+	if err != nil {
+		return ""
+	}
+	return rulesText(v)
 }
 
 func printRules(w io.Writer, rules []api.SnapshotRule) {

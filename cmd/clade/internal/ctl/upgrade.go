@@ -177,7 +177,7 @@ and no machine that runs the previous release can join.`,
 					"%sNo node of cluster %s can run the previous release after this, and none can join with it.",
 					u.brings(), s.Name)
 				if f.dryRun {
-					return env.out.effects(cmd, append(u.Steps, effect)...)
+					return env.out.effects(cmd, append(u.Steps, strings.Split(effect, "\n")...)...)
 				}
 				u.printSteps(cmd.ErrOrStderr()) // also with --yes
 				if err := cli.Confirm(cmd, f.yes, "%s", effect); err != nil {
