@@ -53,7 +53,7 @@ linters:
         - {name: package-comments}
   exclusions:
     rules:
-      - {path: '(cluster/(admin|backup|client|csi|daemon|host|local|mesh|poll|remote|resolve|setup|snapcopy)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
+      - {path: '(cluster/(admin|backup|client|csi|daemon|host|local|mesh|poll|remote|resolve|setup|snapcopy|vm)|cmd|integration|aoe/link|aoe/initiator)/', linters: [forbidigo]}
       - {path: 'store/device/timed\.go', linters: [forbidigo]} # it delays a lab's I/O in real time
       - {path: '_test\.go', linters: [forbidigo, errcheck]}
       - {path: 'aoe/link/raw', text: 'SA1019', linters: [staticcheck]} # the portable port is built on it on purpose
