@@ -99,7 +99,10 @@ func TestNewCommandsAndFieldsRequireANewLevel(t *testing.T) {
 			var paths []string
 			fieldsOf(reflect.ValueOf(row.empty()), typ, "", func(path string, _ reflect.Value) { paths = append(paths, path) })
 			for _, path := range paths {
-				if slices.Contains(known, path) || strings.HasPrefix(path, "cluster_init ") { // no older node sees that
+				// No older node sees a cluster_init. Only the step to level 17 reads the physical nodes,
+				// and that step is void while an older node is a member.
+				harmless := strings.HasPrefix(path, "cluster_init ") || path == "feature_level physical"
+				if slices.Contains(known, path) || harmless {
 					continue
 				}
 				b := row.empty()
