@@ -136,8 +136,10 @@ func (c *console) settings(t *testing.T) string {
 	}
 	var alerts api.Alerts
 	json.Unmarshal(get("alerts"), &alerts)
-	all := []any{alerts.Mail, s.TrashSeconds, s.Hosts,
-		string(get("backup-schedules")), string(get("backup-repositories"))}
+	var schedules []api.BackupSchedule // the one that was set last is listed last
+	json.Unmarshal(get("backup-schedules"), &schedules)
+	slices.SortFunc(schedules, func(a, b api.BackupSchedule) int { return strings.Compare(a.Volume, b.Volume) })
+	all := []any{alerts.Mail, s.TrashSeconds, s.Hosts, schedules, string(get("backup-repositories"))}
 	for _, v := range s.Volumes {
 		all = append(all, v.Name, v.SizeBytes, v.Layout, v.NextLayout, v.Domain, v.Class, v.Limit, v.Labels, v.Strict,
 			v.Protected, v.Attached, string(get("volumes/"+v.Address+"/schedule")))

@@ -132,7 +132,7 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 		switch {
 		case len(running) > 0:
 		case there == 1 && self != nil && len(self.Paths) > 0 && !sanWorks(self.Paths):
-			// Its own cables are the likely cause. A recovery would fork a cluster that still works.
+			// Its own cables are the likely cause. A recovery would fork a working cluster.
 			p.OrIf(ifAlone)
 		default:
 			p.OrIf("they are running, check the cluster network",

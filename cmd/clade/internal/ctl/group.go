@@ -232,7 +232,8 @@ func groupShowCommand(env *commandEnv) *cobra.Command {
 				if g.Closed != "" {
 					line("", "%s", g.Closed)
 				}
-				line("snapshots", "%d; the group %s%s", g.SnapshotCount, service.ScheduleText(wire.Schedule(g.Schedule)),
+				line("snapshots", "%d; the group %s%s", g.SnapshotCount,
+					service.ScheduleText(wire.Schedule(g.Schedule)),
 					groupRulesText(cmd, env.node, g))
 				if g.NewestSnapshotMs != 0 {
 					line("newest", "%s; see: %s", timetext.Local(g.NewestSnapshotMs),
