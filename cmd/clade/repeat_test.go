@@ -44,7 +44,7 @@ func TestSetupCommandsCanBeRepeated(t *testing.T) {
 	t.Parallel()
 	s := scriptedSite(t)
 	const first = scriptedInit + " --disk $WORK/d1 --disk-size 512MiB --force"
-	s.twice("n1", first, "--shelf 60000", "not 60000", "--disk $WORK/d2", "not one of its disks",
+	s.twice("n1", first, "--shelf 9", "not 9", "--disk $WORK/d2", "not one of its disks",
 		"--rack b", "--rack is unset, not b", "--secret-file $WORK/other", "join secret",
 		"--nvme none", "--nvme is $HOST:4420", "--disk-size 1GiB", "512 MiB")
 	s.fails("n1", first, "already holds", "[exit 4]")

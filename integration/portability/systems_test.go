@@ -53,7 +53,7 @@ func TestOtherSystems(t *testing.T) {
 					t.Errorf("%s: %s", p.PkgPath, e)
 				}
 			})
-			if checked < 50 {
+			if checked < len(packages) {
 				t.Errorf("only %d packages were checked", checked)
 			}
 		})

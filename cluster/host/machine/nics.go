@@ -7,7 +7,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/rand/v2"
 	"net/netip"
 	"os"
 	"regexp"
@@ -203,21 +202,12 @@ func ChooseAddress(nics, san []NIC) (best netip.Addr, others []netip.Addr) {
 	return others[0], others[1:]
 }
 
-// RandomShelf returns a shelf that no target on the interfaces has. It is random because a cluster
-// that is switched off cannot be heard, and high because people choose low numbers.
-func RandomShelf(nics []NIC) uint {
-	taken := map[uint16]bool{}
+// Shelves returns the shelves of the targets on the interfaces.
+func Shelves(nics []NIC) (shelves []uint16) {
 	for _, n := range nics {
-		for _, s := range n.shelves {
-			taken[s] = true
-		}
+		shelves = append(shelves, n.shelves...)
 	}
-	const lowest, count = 5000, 60_000 // Linux refuses 4095, and further shelves follow this one
-	shelf := uint16(lowest + rand.N(count))
-	for taken[shelf] && shelf > lowest {
-		shelf--
-	}
-	return uint(shelf)
+	return shelves
 }
 
 // Say describes an interface.

@@ -40,7 +40,7 @@ func TestTheSANIsDetectedFromItsTraffic(t *testing.T) {
 	}
 	chosen := map[uint]bool{}
 	for range 20 {
-		shelf := RandomShelf([]NIC{busy})
+		shelf := RandomShelf(Shelves([]NIC{busy}))
 		if chosen[shelf] = true; slices.Contains(busy.shelves, uint16(shelf)) {
 			t.Errorf("shelf %d is in use", shelf)
 		}

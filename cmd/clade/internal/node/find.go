@@ -118,7 +118,7 @@ func (f *nodeFlags) choose(cmd *cobra.Command, have *findings, member, cluster s
 		fmt.Fprintf(&out, "\nThis machine creates a cluster:\n\n")
 		line("cluster", "--cluster", "%s", cluster)
 		if !cmd.Flags().Changed("shelf") {
-			*shelf = machine.RandomShelf(have.nics)
+			*shelf = machine.RandomShelf(machine.Shelves(have.nics))
 		}
 		line("shelf", "--shelf", "%d: its volumes will be e%d.1, e%d.2, ...", *shelf, *shelf, *shelf)
 	} else {
