@@ -23,7 +23,7 @@ export const tags = (v) =>
 
 /**
  * changesOf returns the labels that a text sets or removes. Labels that the user has not touched are
- * left out, so that those which somebody else sets meanwhile stay.
+ * left out, so that those which another user sets meanwhile stay.
  * @param {Volume} v
  * @param {string} text
  * @returns {[string, string][]}

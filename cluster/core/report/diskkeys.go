@@ -8,7 +8,7 @@ import (
 )
 
 // adviseOnKeys adds to the advice about failed and missing disks which keys are stored on them.
-// Such a disk cannot be erased, but whoever gets it may be able to read it.
+// Such a disk cannot be erased, but its next owner may be able to read it.
 func (w *View) adviseOnKeys(out *Status) {
 	for i := range out.Disks {
 		d := &out.Disks[i]

@@ -10,7 +10,7 @@ import (
 )
 
 // eraseKeys erases the metadata backups of a disk that has left the cluster, because they contain
-// the keys of backups, hosts and peers. Whoever opens the path next waits for that.
+// the keys of backups, hosts and peers. The next open of the path waits for that.
 func (m *Manager) eraseKeys(path string, disk store.Identity, s *membership.State) {
 	closed, done := m.closed[path], make(chan struct{})
 	m.closed[path] = done
