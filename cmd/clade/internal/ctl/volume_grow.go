@@ -47,12 +47,9 @@ asks for confirmation.`,
 			if err != nil {
 				return err
 			}
-			relative, total := strings.HasPrefix(size, "+"), bytes
-			if relative {
-				total += max(v.SizeBytes, v.GrowsToBytes)
-			}
+			relative := strings.HasPrefix(size, "+")
 			g := grower{node: env.node, cmd: cmd, disks: on, wait: !noWait}
-			return confirm.guarded(cmd, env, func() (*api.Result, error) { return g.preview(v, total, relative) },
+			return confirm.guarded(cmd, env, func() (*api.Result, error) { return g.preview(v, bytes, relative) },
 				func() error { return g.grow(env, s, v, bytes, relative) })
 		}),
 	}
@@ -72,14 +69,25 @@ type grower struct {
 }
 
 // preview is the dry run of grow. A relative growth that waits for another cannot be checked yet.
-func (g grower) preview(v *report.VolumeStatus, total uint64, relative bool) (*api.Result, error) {
+func (g grower) preview(v *report.VolumeStatus, bytes uint64, relative bool) (*api.Result, error) {
+	total := bytes
+	if relative {
+		total += max(v.SizeBytes, v.GrowsToBytes)
+	}
 	if relative && v.Growing != "" && g.wait {
 		return cli.Effects(fmt.Sprintf("Volume %s grows to %s, after the growth that is in progress. "+
 			"The space for that was not checked.", named(v), humanize.IBytes(total))), nil
 	}
-	return ask(g.node, func(c *client.Client) (*api.Result, error) {
+	planned, err := ask(g.node, func(c *client.Client) (*api.Result, error) {
 		return c.PreviewGrowth(g.cmd.Context(), byID(v), api.GrowthSpec{SizeBytes: total, Disks: g.disks})
 	})
+	if err != nil && relative && refusal.CodeOf(err) != refusal.NoAnswer {
+		now, unknown := g.node.volumes().changed(g.cmd.Context(), v)
+		if unknown == nil && (now.SizeBytes != v.SizeBytes || now.GrowsToBytes != v.GrowsToBytes) {
+			return g.preview(now, bytes, relative) // another command has come first
+		}
+	}
+	return planned, err
 }
 
 // grow enlarges a volume to bytes, or by bytes, and prints the result.
