@@ -8,13 +8,17 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 
 	"clade/cluster/api"
 )
 
 // Plan compares the descriptions of two dry runs of one request: the one that a user has confirmed,
 // and one just before the change. The change may do less than was confirmed, but nothing else.
-type Plan struct{ estimates []string }
+type Plan struct {
+	mu        sync.Mutex // a site's dry run describes its volumes concurrently
+	estimates []string
+}
 
 type planKey struct{}
 
@@ -28,6 +32,8 @@ func NewPlan(ctx context.Context) (*Plan, context.Context) {
 // does not depend on that part.
 func estimate(ctx context.Context, text string) string {
 	if p, ok := ctx.Value(planKey{}).(*Plan); ok {
+		p.mu.Lock()
+		defer p.mu.Unlock()
 		p.estimates = append(p.estimates, text)
 	}
 	return text
