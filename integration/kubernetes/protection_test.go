@@ -104,10 +104,11 @@ func TestClaimReturnsFromItsReplica(t *testing.T) {
 	n := c.acknowledged()
 	c.sh("clade replication sync --peer dr")
 
-	t.Log("the claim is lost with its volume, and the replica is promoted")
+	// A promotion skips the replica of a deleted volume, so it has to come first, as in a disaster.
+	t.Log("the replica is promoted, and the claim is lost with its volume")
+	c.sh("clade replication promote --peer prod --force --yes" + dr)
 	c.sh("k delete pod writer; k delete pvc db")
 	c.awaitNoVolumes()
-	c.sh("clade replication promote --peer prod --force --yes" + dr)
 	c.sh("clade replication manifests --peer prod --driver-name dr.csi.clade" + dr + " | kubectl apply -f -")
 	c.create(workload{name: "reader", claim: "db"}.manifest())
 	c.awaitPods()
