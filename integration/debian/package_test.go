@@ -31,7 +31,7 @@ func TestPackageKeepsData(t *testing.T) {
 		systemd-analyze security --threshold=40 clade.service | tail -1
 		[ "$(stat -c %U:%a /var/lib/clade)" = clade:750 ]
 		test -s /usr/share/bash-completion/completions/clade`)
-	for _, line := range []string{"clade init --shelf 1", "clade volume create --size 1GiB"} {
+	for _, line := range []string{"clade init --shelf 1", "clade volume create --size 1GiB --access open"} {
 		if _, err := m.types(line); err != nil {
 			t.Fatalf("%s: %v", line, err)
 		}

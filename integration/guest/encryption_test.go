@@ -20,7 +20,7 @@ func TestTheManualEncrypts(t *testing.T) {
 		t.Skip("takes five minutes: -guest.debian")
 	}
 	page := manual.Page(t, "docs/hosts/encryption.md")
-	i := newNVMeLab(t, lab.Spec{NoSAN: true}).install("cryptsetup", "wireguard-tools", "wireguard-go", "nftables")
+	i := newDefaultNVMeLab(t, 1).install("cryptsetup", "wireguard-tools", "wireguard-go", "nftables")
 	i.on()
 	i.sh(fmt.Sprintf("printf '\\tup %s\\n' >> /etc/network/interfaces; %[1]s", nvmeNetwork))
 	i.connectThroughWireGuard(page.Section("NVMe/TCP through WireGuard"))

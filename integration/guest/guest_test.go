@@ -83,7 +83,26 @@ type site struct {
 	nvmeGuests int
 }
 
+// newSite has open volumes, which behave alike on physical and virtual machines.
 func newSite(t testing.TB, spec lab.Spec) *site {
+	t.Helper()
+	spec.NotStrict = true
+	return startSite(t, spec)
+}
+
+// newDefaultSite is for tests of the manual. Its volumes have the defaults of a real cluster: they
+// admit no host, and are strict in a virtual machine.
+func newDefaultSite(t testing.TB, spec lab.Spec) *site {
+	t.Helper()
+	s := startSite(t, spec)
+	s.clade("volume default-access nobody")
+	for slot := 1; slot <= s.lab.Spec.Slots; slot++ {
+		s.clade(fmt.Sprintf("volume detach e7.%d --everybody", slot))
+	}
+	return s
+}
+
+func startSite(t testing.TB, spec lab.Spec) *site {
 	t.Helper()
 	need.Root(t, "for network namespaces")
 	needPrograms(t, tools)
@@ -96,7 +115,6 @@ func newSite(t testing.TB, spec lab.Spec) *site {
 	if !*long {
 		spec = spec.WithSmallDisks()
 	}
-	spec.NotStrict = true // the same test on physical and virtual machines
 	l, err := lab.Up(within(t, 10*time.Minute), spec, nil)
 	must(t, err)
 	t.Cleanup(func() {

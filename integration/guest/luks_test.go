@@ -146,7 +146,7 @@ systemctl restart networking`)
 	for _, l := range lines {
 		i.types(l)
 	}
-	address := regexp.MustCompile(`e\d+\.1\b`).FindString(i.sh("clade volume create --size 64MiB"))
+	address := regexp.MustCompile(`e\d+\.1\b`).FindString(i.sh("clade volume create --size 64MiB --access open"))
 	written := strings.Repeat("what nobody may read on a disk\n", 4096)
 	data := filepath.Join(dir, "data")
 	must(t, os.WriteFile(data, []byte(written), 0o600))

@@ -7,7 +7,6 @@ import (
 	"testing"
 	"time"
 
-	"clade/integration/lab"
 	"clade/integration/manual"
 )
 
@@ -16,7 +15,7 @@ func TestTheManualBootsWithNVMeCLI(t *testing.T) {
 	if !*debian {
 		t.Skip("takes five minutes: -guest.debian")
 	}
-	i := newNVMeLab(t, lab.Spec{NoSAN: true}).install("nvme-cli")
+	i := newDefaultNVMeLab(t, 1).install("nvme-cli")
 	i.on()
 	i.sh(fmt.Sprintf("printf '\\tup %s\\n' >> /etc/network/interfaces; %[1]s", nvmeNetwork))
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)

@@ -171,7 +171,7 @@ func TestNVMePersistent(t *testing.T) {
 	if !*debian {
 		t.Skip("takes ten minutes: -guest.debian")
 	}
-	i := newNVMeLab(t, lab.Spec{NoSAN: true, Slots: 2}).install()
+	i := newDefaultNVMeLab(t, 2).install()
 	i.on()
 	i.sh(fmt.Sprintf("printf '\\tup %s\\n' >> /etc/network/interfaces; %[1]s; ! %s", nvmeNetwork, nvmeConnect))
 	i.attachGuest(i.sh("cat /etc/nvme/hostnqn"), nvmeNoAuth)

@@ -28,10 +28,17 @@ type nvmeSite struct {
 	*work
 }
 
-func newNVMeLab(t *testing.T, spec lab.Spec) *site {
+func newNVMeLab(t *testing.T, spec lab.Spec) *site { return startNVMeLab(t, spec, newSite) }
+
+// newDefaultNVMeLab is newNVMeLab with the defaults of newDefaultSite, and without a SAN.
+func newDefaultNVMeLab(t *testing.T, slots int) *site {
+	return startNVMeLab(t, lab.Spec{NoSAN: true, Slots: slots}, newDefaultSite)
+}
+
+func startNVMeLab(t *testing.T, spec lab.Spec, start func(testing.TB, lab.Spec) *site) *site {
 	spec.NVMe = true
 	spec.SizeBytes = nvmeVolumeBytes
-	s := newSite(t, spec)
+	s := start(t, spec)
 	s.clade("volume delete e7.1 --yes")
 	s.clade(fmt.Sprintf("volume create db --slot 1 --thin --size %dB", nvmeVolumeBytes))
 	return s

@@ -47,7 +47,7 @@ func newSharedSite(t *testing.T, masked string) *sharedSite {
 	if !*debian {
 		t.Skip("takes up to ten minutes: -guest.debian")
 	}
-	s := &sharedSite{newSite(t, lab.Spec{NVMe: true, SizeBytes: 384 << 20}), masked}
+	s := &sharedSite{newDefaultSite(t, lab.Spec{NVMe: true, SizeBytes: 384 << 20}), masked}
 	_, err := output(t.Context(), "", "sh", "-ec", `ip -n $1 link add $2 mtu 9000 up type bridge
 		ip -n $1 link add san mtu 9000 master $2 up type veth peer guests mtu 9000 netns $3
 		ip -n $3 link set guests master $4 up`,
