@@ -275,7 +275,11 @@ func (s *Server) request(w http.ResponseWriter, req *http.Request) {
 	}
 	ctx, cancel := context.WithTimeout(req.Context(), requestTimeout)
 	defer cancel()
-	alsoKept, err := s.groups.ProtectPoint(ctx, q.Vol, q.Snapshot)
+	var alsoKept []wire.Snapshot
+	err := s.checkConfirmation(ctx, q, req.Header.Get(api.HeaderConfirm))
+	if err == nil {
+		alsoKept, err = service.NewGroups(s.manager).ProtectPoint(ctx, q.Vol, q.Snapshot)
+	}
 	if err != nil {
 		failure := service.AsError(err)
 		answer(w, failure.Status, failure)

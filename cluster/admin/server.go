@@ -49,7 +49,7 @@ type Server struct {
 	mounted   mounted
 	work      *background.Work
 	resources []rest.Route
-	groups    service.Groups
+	manager   *service.Service
 	agents    *backupAgents
 	stop      context.CancelFunc
 	wg        sync.WaitGroup
@@ -70,7 +70,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		manager.Invitations = invitations{backend{s}}
 		s.agents = &backupAgents{backend: backend{s}, polls: map[string]agentPoll{}}
 		manager.Backups.Agents = s.agents
-		s.resources, s.groups = rest.Routes(manager), service.NewGroups(manager)
+		s.resources, s.manager = rest.Routes(manager), manager
 		s.open(ctx)
 		r.AnswerPeers(s.history.Answer)
 		s.wg.Go(func() { s.recordHistory(ctx) })

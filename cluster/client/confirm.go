@@ -41,17 +41,23 @@ type plannedRequest struct {
 
 type plannedKey struct{}
 
+// AsChange gives a name to the requests that Do sends with the context. A dry run and its change
+// must have the same name for Confirm to connect them. Other calls need no name.
+func AsChange(ctx context.Context, name string) context.Context {
+	p, _ := ctx.Value(plansKey{}).(*plans)
+	return context.WithValue(ctx, plannedKey{}, plannedRequest{p, name})
+}
+
 // planned returns the context in which to send a request, before its names are resolved.
 func planned(ctx context.Context, q *request) context.Context {
-	var x plannedRequest
-	if q.method != http.MethodGet {
-		x.plans, _ = ctx.Value(plansKey{}).(*plans)
-		x.path = strings.Join(q.path, "/")
-		if change, isPreview := strings.CutSuffix(x.path, "/dry-run"); isPreview {
-			x.path = strings.TrimSuffix(change, "/growth") // a growth is an update of the volume
-		}
+	if q.method == http.MethodGet {
+		return context.WithValue(ctx, plannedKey{}, plannedRequest{})
 	}
-	return context.WithValue(ctx, plannedKey{}, x)
+	path := strings.Join(q.path, "/")
+	if change, isPreview := strings.CutSuffix(path, "/dry-run"); isPreview {
+		path = strings.TrimSuffix(change, "/growth") // a growth is an update of the volume
+	}
+	return AsChange(ctx, path)
 }
 
 // doPlanned sends a request with its confirmation, and remembers the digest of a dry run.

@@ -8,54 +8,71 @@ import (
 	"testing"
 )
 
-// slowAnswer says yes after something else has happened.
-type slowAnswer func()
+// onQuestion is an output that calls a function when a question is written to it.
+type onQuestion func()
 
-func (meanwhile slowAnswer) Read(b []byte) (int, error) {
-	meanwhile()
-	return copy(b, "y\n"), io.EOF
+func (answer onQuestion) Write(b []byte) (int, error) {
+	if strings.Contains(string(b), "[y/N]") {
+		answer()
+	}
+	return len(b), nil
+}
+
+// answerAfter runs a command at a terminal, and says yes after some other commands have run.
+func (n *oneNode) answerAfter(t *testing.T, command string, meanwhile ...string) error {
+	keyboard, terminal := newTerminal(t)
+	defer terminal.Close()
+	root := newRootCommand()
+	root.SetArgs(append(strings.Fields(command), "--dir", n.work+"/n1"))
+	root.SetIn(terminal)
+	root.SetOut(io.Discard)
+	root.SetErr(onQuestion(func() {
+		for _, other := range meanwhile {
+			n.ok(nil, other)
+		}
+		keyboard.WriteString("y\n")
+	}))
+	return root.ExecuteContext(t.Context())
 }
 
 func TestAnAnswerHoldsOnlyForItsQuestion(t *testing.T) {
 	t.Parallel()
 	n := newOneNode(t)
-	run := func(commands ...string) {
-		for _, command := range commands {
-			n.ok(nil, command)
-		}
+	for _, command := range []string{"volume create db --size 1MiB --thin", "snapshot create db monday",
+		"volume trash 7d", "volume create log --size 1MiB --thin", "group create vm log", "group snapshot vm monday",
+		"disk add " + n.work + "/spare --size 256MiB"} {
+		n.ok(nil, command)
 	}
-	asks := func(command string, meanwhile ...string) error {
-		root := newRootCommand()
-		root.SetArgs(append(strings.Fields(command), "--dir", n.work+"/n1"))
-		root.SetIn(slowAnswer(func() { run(meanwhile...) }))
-		root.SetOut(io.Discard)
-		root.SetErr(io.Discard)
-		return root.ExecuteContext(t.Context())
-	}
-	run("volume create db --size 1MiB --thin", "snapshot create db monday", "volume trash 7d",
-		"volume create log --size 1MiB --thin", "group create vm log")
-	for _, c := range [][3]string{
+	for _, c := range []struct{ command, meanwhile, now string }{
 		{"volume delete db", "volume trash 1h", "after 1h"},
 		{"volume delete db", "volume trash off", "permanently deleted"},
-		{"volume delete db", "snapshot create db tuesday", "snapshots (2)"},
-		{"group delete vm", "group snapshot vm monday", "group snapshots (1)"},
-		{"disk detach 1", "volume create web --size 1MiB --thin", "e7.3"},
+		{"volume delete db", "snapshot create db tuesday", "including monday, tuesday"},
+		{"volume delete db", "snapshot delete db@tuesday --yes;snapshot create db tuesday", "tuesday"},
+		{"group delete vm", "group delete-snapshot vm@monday --yes;group snapshot vm friday", "including friday"},
+		{"disk detach 1", "volume create web --size 1MiB --disks 1", "e7.3"},
+		{"disk evacuate 1", "volume create mail --size 1MiB --disks 1", "e7.4"},
+		{"volume migrate web --disks 2", "volume rename web www", "www"},
+		{"site off", "volume create late --size 1MiB --disks 1", "volumes (5) stop"},
 	} {
-		if err := asks(c[0], c[1]); err == nil || !strings.Contains(err.Error(), c[2]) {
-			t.Fatalf("%s, after %s: %v", c[0], c[1], err)
+		err := n.answerAfter(t, c.command, strings.Split(c.meanwhile, ";")...)
+		if err == nil || !strings.Contains(err.Error(), "has changed") || !strings.Contains(err.Error(), c.now) {
+			t.Fatalf("%s, after %s: %v", c.command, c.meanwhile, err)
 		}
 	}
 	n.prints("volume list", "db")
 	n.prints("group list", "vm")
 
 	// Neither an unrelated change nor a smaller loss is a reason to refuse.
-	run("volume clone db copy")
-	err := asks("volume delete db copy", "volume limit log --iops 5", "snapshot delete db@monday --yes")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := asks("disk detach 1", "volume delete web --yes"); err != nil {
-		t.Fatal(err)
+	n.ok(nil, "volume clone db copy")
+	for _, c := range [][]string{
+		{"volume delete db copy", "volume limit log --iops 5", "snapshot delete db@monday --yes"},
+		{"volume migrate www --disks 2", "volume limit log --iops 6"},
+		{"site off", "volume delete late --yes"},
+		{"disk detach 1"},
+	} {
+		if err := n.answerAfter(t, c[0], c[1:]...); err != nil {
+			t.Fatal(c, err)
+		}
 	}
 }
 

@@ -88,15 +88,14 @@ func TestOnlyBlankUnusedDisksAreProposed(t *testing.T) {
 	}
 }
 
-// atTerminal runs a command on its own terminal in a network namespace, answers its prompt, and
-// returns the output.
-func atTerminal(t *testing.T, netns, answer string, args ...string) (string, int) {
+// newTerminal returns the two ends of a terminal.
+func newTerminal(t *testing.T) (master, slave *os.File) {
 	t.Helper()
 	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer master.Close()
+	t.Cleanup(func() { master.Close() })
 	if err := unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0); err != nil {
 		t.Fatal(err)
 	}
@@ -104,10 +103,18 @@ func atTerminal(t *testing.T, netns, answer string, args ...string) (string, int
 	if err != nil {
 		t.Fatal(err)
 	}
-	slave, err := os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
+	slave, err = os.OpenFile(fmt.Sprintf("/dev/pts/%d", n), os.O_RDWR|unix.O_NOCTTY, 0)
 	if err != nil {
 		t.Fatal(err)
 	}
+	return master, slave
+}
+
+// atTerminal runs a command on its own terminal in a network namespace, answers its prompt, and
+// returns the output.
+func atTerminal(t *testing.T, netns, answer string, args ...string) (string, int) {
+	t.Helper()
+	master, slave := newTerminal(t)
 	cmd := exec.CommandContext(t.Context(), "ip", append([]string{"netns", "exec", netns}, args...)...)
 	cmd.Stdin, cmd.Stdout, cmd.Stderr = slave, slave, slave
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}

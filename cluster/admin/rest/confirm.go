@@ -62,6 +62,17 @@ func planOf(response any) *api.Result {
 		return x
 	case *api.Replication:
 		return &api.Result{Loss: x.Loss}
+	case *api.SiteResult:
+		all := &api.Result{}
+		for _, o := range x.Outcomes {
+			if o.Result != nil {
+				all.Effects = append(all.Effects, o.Address+o.Group+": "+o.Summary)
+				for _, warning := range o.Result.Warnings {
+					all.Warnings = append(all.Warnings, o.Address+o.Group+": "+warning)
+				}
+			}
+		}
+		return all
 	}
 	return nil
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -30,7 +31,7 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if err != nil {
 		return nil, err
 	}
-	result := describeDeletion(v, c.Mode, opt.DryRun)
+	result := s.describeDeletion(ctx, v, c.Mode, opt.DryRun)
 	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
 		return nil, err
 	}
@@ -122,7 +123,37 @@ func (s *Service) checkDeletion(ctx context.Context, v *report.VolumeStatus, opt
 	return c, CheckNoClones("volume "+v.Name, v.Clones)
 }
 
-func describeDeletion(v *report.VolumeStatus, mode membership.DeleteMode, dryRun bool) *api.Result {
+// describeSnapshots says what becomes of the snapshots of a volume or group. It names the manual
+// ones, which the map has by id. The others come and go without a new confirmation.
+func describeSnapshots(ctx context.Context, noun string, count int, fate string, manual map[string]string) string {
+	text, claims := fmt.Sprintf("Its %s (%d) %s", noun, max(count, len(manual)), fate), []string{fate}
+	if len(manual) > 0 {
+		text += ", including " + membership.ShortList(slices.Sorted(maps.Values(manual)))
+	}
+	for id := range manual {
+		claims = append(claims, fate+id)
+	}
+	return itemized(ctx, text+".", claims)
+}
+
+// manualSnapshots returns the names of a volume's manual snapshots by id, if they can be listed.
+func (s *Service) manualSnapshots(ctx context.Context, v *report.VolumeStatus) map[string]string {
+	manual := map[string]string{}
+	if !v.Served() {
+		return manual
+	}
+	if has, err := s.node.Snapshots(ctx, v.ID); err == nil {
+		for i := range has.Snapshots {
+			if x := &has.Snapshots[i]; IsManual(x) {
+				manual[x.ID] = x.Name
+			}
+		}
+	}
+	return manual
+}
+
+func (s *Service) describeDeletion(ctx context.Context, v *report.VolumeStatus, mode membership.DeleteMode,
+	dryRun bool) *api.Result {
 	subject := fmt.Sprintf("Volume %s (%s, %s)", v.Name, v.Address, humanize.IBytes(v.SizeBytes))
 	effect, snapshots := subject+" and all its data will be permanently deleted.", "are deleted too"
 	if mode == membership.DeleteNormally && v.TrashSeconds > 0 {
@@ -131,8 +162,11 @@ func describeDeletion(v *report.VolumeStatus, mode membership.DeleteMode, dryRun
 		snapshots = "stay with it"
 	}
 	result := newResult(dryRun, effect)
-	if v.Space != nil && v.Space.Snapshots > 0 {
-		result.Effects = append(result.Effects, fmt.Sprintf("Its snapshots (%d) %s.", v.Space.Snapshots, snapshots))
+	if dryRun && v.Space != nil {
+		if manual := s.manualSnapshots(ctx, v); v.Space.Snapshots+len(manual) > 0 {
+			result.Effects = append(result.Effects,
+				describeSnapshots(ctx, "snapshots", v.Space.Snapshots, snapshots, manual))
+		}
 	}
 	if warning := DeletionWarning(v); warning != "" {
 		result.Warnings = append(result.Warnings, warning)

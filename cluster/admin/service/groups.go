@@ -176,9 +176,19 @@ func (s Groups) Delete(ctx context.Context, name string, opt api.ActionOptions) 
 	}
 	result := newResult(opt.DryRun,
 		fmt.Sprintf("Group %s will be deleted. Its volumes and their own snapshots are kept.", g.Name))
-	if g.SnapshotCount > 0 {
+	have, err := s.Snapshots(ctx, api.GroupSnapshotQuery{Group: api.GroupByID(g.ID)})
+	if err != nil {
+		return nil, err
+	}
+	manual := map[string]string{}
+	for _, x := range have {
+		if x.Kind == api.GroupSnapshotManual || x.Kind == api.GroupSnapshotUndo {
+			manual[x.ID] = x.Name
+		}
+	}
+	if len(have) > 0 {
 		result.Effects = append(result.Effects,
-			fmt.Sprintf("Its group snapshots (%d) will be permanently deleted.", g.SnapshotCount))
+			describeSnapshots(ctx, "group snapshots", len(have), "will be permanently deleted", manual))
 	}
 	return result, s.cluster.apply(ctx, &membership.GroupDelete{Group: membership.GroupID(g.ID), Sets: true}, result)
 }

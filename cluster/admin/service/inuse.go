@@ -103,10 +103,13 @@ func checkDetached(v *report.VolumeStatus, force bool, command []any) ([]string,
 // DiscardOptions returns how to delete a volume that a failed command has just created. Its
 // NVMe/TCP attachments are as new as the volume, so they count only if a host has connected.
 func DiscardOptions(v *report.VolumeStatus) api.DeleteOptions {
+	return api.DeleteOptions{ID: uint64(v.ID), Force: len(v.NVMe) > 0 && !isInUse(v), SkipTrash: v.TrashSeconds > 0}
+}
+
+// isInUse reports whether a host has a volume or one of its exports open, or is connected to it.
+func isInUse(v *report.VolumeStatus) bool {
 	_, open := openClients(v, true)
-	connected := slices.ContainsFunc(v.NVMe, func(x api.NVMeAttachment) bool { return len(x.Paths) > 0 })
-	return api.DeleteOptions{ID: uint64(v.ID), Force: len(v.NVMe) > 0 && !connected && len(open) == 0,
-		SkipTrash: v.TrashSeconds > 0}
+	return len(open) > 0 || slices.ContainsFunc(v.NVMe, func(x api.NVMeAttachment) bool { return len(x.Paths) > 0 })
 }
 
 // openClients returns the clients that a command would cut off, and the address that they use. A

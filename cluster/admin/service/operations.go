@@ -223,7 +223,7 @@ func (s *Service) planMigration(ctx context.Context, c membership.Body, result *
 				result.Warnings = append(result.Warnings, sentence(warning))
 			}
 			if m.Held {
-				result.Warnings = append(result.Warnings, "The migration is blocked: "+m.Waits+".")
+				result.Warnings = append(result.Warnings, "The migration is blocked: "+estimate(ctx, m.Waits)+".")
 			}
 		}
 	}

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"fmt"
 	"testing"
 
 	"clade/cluster/api"
@@ -17,5 +18,20 @@ func TestAConfirmationIgnoresOnlyEstimates(t *testing.T) {
 		if now, result := dryRun(host, "(9s ago)"); (now.Check(result, digest) == nil) != accepted {
 			t.Errorf("in use by %s: want accepted: %v", host, accepted)
 		}
+	}
+}
+
+func TestALargeConfirmationFitsAHeader(t *testing.T) {
+	plan, _ := NewPlan(t.Context())
+	result := &api.Result{}
+	for i := range 4096 {
+		result.Effects = append(result.Effects, fmt.Sprintf("Volume %d is demoted.", i))
+	}
+	digest := plan.Digest(result)
+	if err := plan.Check(result, digest); err != nil || len(digest) > 4000 {
+		t.Errorf("%d bytes: %v", len(digest), err)
+	}
+	if result.Effects[4000] = "Another volume is demoted."; plan.Check(result, digest) == nil {
+		t.Error("another effect is accepted")
 	}
 }

@@ -223,7 +223,7 @@ func sendProposal(ctx context.Context, c *client.Client, b membership.Body) erro
 	}
 	ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 	defer cancel()
-	return c.Do(ctx, http.MethodPost, lowlevel.PathRequest, q, nil)
+	return c.Do(client.AsChange(ctx, q.Type), http.MethodPost, lowlevel.PathRequest, q, nil)
 }
 
 // findNode finds a node by name, number or cluster address. If the name of one node is the number of another, it returns the one with the name.
@@ -307,5 +307,5 @@ func (t *Target) plan(ctx context.Context, c membership.Body) (moves []report.Mo
 	if err != nil {
 		return nil, err
 	}
-	return moves, t.post(ctx, lowlevel.PathPlan, q, &moves)
+	return moves, t.post(client.AsChange(ctx, q.Type), lowlevel.PathPlan, q, &moves)
 }

@@ -387,13 +387,7 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 			effect := fmt.Sprintf("Disk %d (%s) is not used until it is attached again. %s",
 				d.ID, d.Place(), stopText(d.NeededBy))
 			c := &membership.DiskSetState{Disk: d.ID, Gen: s.AttachGens[d.ID], State: membership.DiskDetached}
-			if f.dryRun {
-				return env.rehearse(cmd, c, effect)
-			}
-			if err := confirmDetach(cmd, env, f.yes, d, effect); err != nil {
-				return err
-			}
-			if err := env.node.propose(cmd.Context(), c); err != nil {
+			if err := f.propose(cmd, env, c, effect); err != nil || f.dryRun {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"disk": d.ID, "detached": true}, func(w io.Writer) {
@@ -404,24 +398,6 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		}),
 	}
 	return f.add(cmd)
-}
-
-// confirmDetach asks the question. The answer does not hold if further volumes have come to depend
-// on the disk meanwhile, as when another disk has failed.
-func confirmDetach(cmd *cobra.Command, env *commandEnv, yes bool, d *report.DiskStatus, effect string) error {
-	if err := cli.Confirm(cmd, yes, "%s", effect); err != nil || yes {
-		return err
-	}
-	_, now, err := lookUp(cmd.Context(), env.node, d.UUID, findDisk)
-	if err != nil {
-		return err
-	}
-	if slices.ContainsFunc(now.NeededBy, func(v string) bool { return !slices.Contains(d.NeededBy, v) }) {
-		return refusal.Fail(refusal.Refused, "Review the new effect, and confirm again",
-			"nothing was done, because the effect has changed since it was shown. Disk %d would not be used until "+
-				"it is attached again. %s", d.ID, stopText(now.NeededBy))
-	}
-	return nil
 }
 
 // stopsShown bounds how many volumes are named in a question.
@@ -445,23 +421,11 @@ func diskRemoveCommand(env *commandEnv) *cobra.Command {
 		Use: "remove DISK", Short: "Remove an unused disk from the cluster", Args: cli.ExactArgs(1),
 		RunE: about(env, findDisk, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus,
 			d *report.DiskStatus) error {
-			if f.dryRun {
-				return env.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
-					return c.DeleteDisk(cmd.Context(), d.UUID, api.ActionOptions{DryRun: true})
-				})
-			}
-			kept := ""
-			if d.KeepsMiB > 0 {
-				kept = fmt.Sprintf(" It may have the only copy of %s of orphaned data, left from clade recover.",
-					humanize.IBytes(d.KeepsMiB<<20))
-			}
-			if err := cli.Confirm(cmd, f.yes, "Disk %d (%s) will be removed from the cluster.%s",
-				d.ID, d.Place(), kept); err != nil {
-				return err
-			}
-			if err := env.node.do(func(c *client.Client) error {
-				return errorOf(c.DeleteDisk(cmd.Context(), d.UUID, api.ActionOptions{}))
-			}); err != nil {
+			question := fmt.Sprintf("Disk %d (%s) will be removed from the cluster.", d.ID, d.Place())
+			err := f.request(cmd, env, question, func(c *client.Client, opt api.ActionOptions) (*api.Result, error) {
+				return c.DeleteDisk(cmd.Context(), d.UUID, opt)
+			})
+			if err != nil || f.dryRun {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"disk": d.ID, "removed": true},

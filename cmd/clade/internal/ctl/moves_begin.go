@@ -24,7 +24,7 @@ type moveFlags struct {
 
 	warning string // ends the plan, so that it is read before the command is confirmed
 	// request takes the place of the planned command, if the resource API has a route for it.
-	request func(*client.Client) error
+	request func(*client.Client, api.ActionOptions) error
 }
 
 // add gives a command the flags. undo says what --undo does; empty: it has none.
@@ -76,15 +76,23 @@ func (f *moveFlags) begin(cmd *cobra.Command, t *Target, c membership.Body, its 
 	if f.dryRun {
 		return outcome{out, plan.String() + "this was a dry run: nothing was changed"}, nil
 	}
+	send := func(dryRun bool) error {
+		return t.do(func(c *client.Client) error { return f.request(c, api.ActionOptions{DryRun: dryRun}) })
+	}
 	// Nothing is lost, and it can be taken back: so scripts need no --yes.
 	if atTerminal(cmd.InOrStdin()) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
+		if f.request != nil && !f.undo { // the answer holds for the dry run of the same request
+			if err := send(true); err != nil {
+				return outcome{}, err
+			}
+		}
 		if err := cli.Confirm(cmd, false, "%s", strings.TrimSpace(plan.String())); err != nil {
 			return outcome{}, err
 		}
 		plan.Reset()
 	}
 	if f.request != nil {
-		err = t.do(f.request)
+		err = send(false)
 	} else {
 		err = t.propose(cmd.Context(), c)
 	}
@@ -168,11 +176,11 @@ func (f *moveFlags) evacuate(cmd *cobra.Command, env *commandEnv, s *report.Loca
 	} else if d.UsedMiB == 0 {
 		done = fmt.Sprintf("disk %d is empty, and gets no shards; before you pull it out: clade disk remove %d", d.ID, d.ID)
 	}
-	f.request = func(c *client.Client) error {
+	f.request = func(c *client.Client, opt api.ActionOptions) error {
 		if f.undo {
 			return c.CancelEvacuation(cmd.Context(), d.UUID)
 		}
-		return errorOf(c.Evacuate(cmd.Context(), d.UUID, api.ActionOptions{}))
+		return errorOf(c.Evacuate(cmd.Context(), d.UUID, opt))
 	}
 	c := &membership.DiskEvacuate{Disk: d.ID, Gen: s.AttachGens[d.ID], Undo: f.undo}
 	return f.run(cmd, env, c, func(m *report.Move) bool { return m.Disk == d.ID }, done)
@@ -207,11 +215,11 @@ The command returns immediately. 'clade status' says when you can power the node
 				f.warning = "only two machines are left then, and the failure of one can stop all volumes: add a machine, or a witness on one " +
 					"(clade join --witness). Once the node is empty, this cannot be undone"
 			}
-			f.request = func(c *client.Client) error {
+			f.request = func(c *client.Client, opt api.ActionOptions) error {
 				if f.undo {
 					return c.CancelRetirement(cmd.Context(), n.Name)
 				}
-				return errorOf(c.Retire(cmd.Context(), n.Name, api.ActionOptions{}))
+				return errorOf(c.Retire(cmd.Context(), n.Name, opt))
 			}
 			return f.run(cmd, env, &membership.NodeRetire{Node: n.ID, Undo: f.undo},
 				func(m *report.Move) bool { return m.Node == n.Name }, done)
@@ -327,13 +335,13 @@ func (f *migrateFlags) migrate(cmd *cobra.Command, t *Target, s *report.LocalSta
 		done += " has layout " + v.Layout + " already"
 		return outcome{begun{DryRun: f.dryRun, Moves: []report.Move{}}, done}, nil
 	}
-	f.request = func(nodes *client.Client) error {
+	f.request = func(nodes *client.Client, opt api.ActionOptions) error {
 		if f.undo {
 			return nodes.CancelMigration(cmd.Context(), byID(v))
 		}
 		spec := api.MigrationSpec{Layout: f.layout, Class: f.class}
 		spec.Disks, _ = diskIDs(cmd, f.disks) // see check
-		return errorOf(nodes.Migrate(cmd.Context(), byID(v), spec, api.ActionOptions{}))
+		return errorOf(nodes.Migrate(cmd.Context(), byID(v), spec, opt))
 	}
 	return f.begin(cmd, t, c, func(m *report.Move) bool { return m.Volume == v.Address }, done)
 }

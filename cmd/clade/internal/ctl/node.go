@@ -43,23 +43,11 @@ when this command is done.`,
 		Args: cli.ExactArgs(1),
 		RunE: about(env, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
 			n *report.NodeStatus) error {
-			if f.dryRun {
-				return env.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
-					return c.DeleteNode(cmd.Context(), n.Name, api.ActionOptions{DryRun: true})
-				})
-			}
-			warning := ""
-			if len(s.Nodes) == 3 {
-				warning = " Both remaining nodes must then be up. " +
-					"To tolerate the loss of one, add a node or a witness (clade join --witness)."
-			}
-			if err := cli.Confirm(cmd, f.yes, "Node %s and its disks leave cluster %s permanently.%s",
-				n.Name, s.Name, warning); err != nil {
-				return err
-			}
-			if err := env.node.do(func(c *client.Client) error {
-				return errorOf(c.DeleteNode(cmd.Context(), n.Name, api.ActionOptions{}))
-			}); err != nil {
+			question := fmt.Sprintf("Node %s and its disks leave cluster %s permanently.", n.Name, s.Name)
+			err := f.request(cmd, env, question, func(c *client.Client, opt api.ActionOptions) (*api.Result, error) {
+				return c.DeleteNode(cmd.Context(), n.Name, opt)
+			})
+			if err != nil || f.dryRun {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"node": n.Name, "removed": true}, func(w io.Writer) {

@@ -71,13 +71,18 @@ func (sw siteSwitch) switchVolumes(ctx context.Context, volumes []*report.Volume
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(simultaneousChanges)
 		for i, v := range volumes {
-			group.Go(func() error {
+			send := func() error {
 				errs[i] = sendProposal(ctx, c, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: off})
 				if e, ok := errors.AsType[*api.Error](errs[i]); ok && e.Refused {
 					return nil
 				}
 				return errs[i]
-			})
+			}
+			if i > 0 {
+				group.Go(send)
+			} else if err := send(); err != nil { // alone, because it carries the confirmation of all
+				return err
+			}
 		}
 		return cmp.Or(group.Wait(), cmp.Or(errs...))
 	})
@@ -192,7 +197,8 @@ func confirmSiteOff(cmd *cobra.Command, env *commandEnv, s *report.LocalStatus, 
 	effect := fmt.Sprintf(
 		"The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name, len(s.Volumes))
 	if !opt.dryRun {
-		return cli.Confirm(cmd, opt.yes, "%s", effect)
+		v := unswitched(s, true)[0] // the node describes the whole site for any volume
+		return opt.ask(cmd, env, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: true}, effect)
 	}
 	return env.out.effects(cmd, effect)
 }
