@@ -52,6 +52,7 @@ mkfs.ext4 -q -b 4096 -E lazy_itable_init=0 tmp/image 16M
 clade volume import /tmp/image --name "v$n" --slot "$n" --layout 2+1
 
 if [ "$transport" = aoe ]; then
+	clade volume attach "v$n" --everybody # the guest gets its MAC only when it boots
 	device=/dev/etherd/e7.$n
 else
 	mkdir etc/nvme
