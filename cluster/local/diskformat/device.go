@@ -66,10 +66,17 @@ func (p *Device) close() error {
 
 // Probe opens a device, to make it a disk of that cluster, and finds out what it holds.
 func Probe(path string, cluster membership.UUID) (*Device, error) {
+	return probe(path, cluster, device.OpenFile)
+}
+
+func probe(path string, cluster membership.UUID, open func(string) (device.Device, error)) (*Device, error) {
 	if other := device.HeldAs(path); other != "" {
 		return nil, refusal.New(refusal.EndUse(other), "disk %s is in use, or mounted, under another name: %s", path, other)
 	}
-	dev, err := device.OpenFile(path)
+	dev, err := open(path)
+	if errors.As(err, new(*refusal.Error)) {
+		return nil, err
+	}
 	if errors.Is(err, fs.ErrNotExist) {
 		return nil, refusal.New("name a block device or a file; to create a file, give its size too",
 			"disk %s does not exist", path)
@@ -344,13 +351,7 @@ func Wipe(opt WipeOptions) (held string, err error) {
 		return "", refusal.New("name a block device or a file", "disk %s does not exist", path)
 	}
 	id, _ := datadir.LoadIdentity(opt.Dir) // usually there is no node in the directory
-	var used []string
-	if !awaitFree(path) && datadir.ReadJSON(filepath.Join(opt.Dir, datadir.DisksFile), &used) == nil &&
-		slices.ContainsFunc(used, func(o string) bool { return device.Overlap(o, path) }) {
-		return "", refusal.New("if the cluster can do without it: clade disk remove DISK; clade disk list shows its number",
-			"disk %s is in use by the node of this machine", path)
-	}
-	p, err := Probe(path, id.Cluster)
+	p, err := probe(path, id.Cluster, opt.openOnceFree)
 	if err != nil {
 		return "", err
 	}
@@ -383,25 +384,50 @@ func Wipe(opt WipeOptions) (held string, err error) {
 	return p.Holds, errors.Join(err, p.Dev.Close())
 }
 
-// letsGo is how long a node may take to let go of a disk that has just been removed from its cluster.
+// A node notices within letsGo that its disk was removed from the cluster. It then scans the disk's
+// journal and erases its keys, within erasesKeys.
 const (
-	letsGo    = 2 * time.Second
-	lookAgain = 10 * time.Millisecond
+	letsGo     = 2 * time.Second
+	erasesKeys = 2 * time.Minute
+	lookAgain  = 10 * time.Millisecond
 )
 
-// awaitFree waits for a moment if a device is in use, and reports whether that has ended.
-func awaitFree(path string) bool {
-	for range letsGo / lookAgain {
-		dev, err := device.OpenFile(path)
-		if err == nil {
-			_ = dev.Close() // nothing was written
-		}
-		if !errors.Is(err, device.ErrLocked) {
-			return true
-		}
-		time.Sleep(lookAgain) // another process ends meanwhile
+// openOnceFree opens a device that a node may be about to close.
+func (opt WipeOptions) openOnceFree(path string) (device.Device, error) {
+	dev, err := openWithin(path, letsGo)
+	if !errors.Is(err, device.ErrLocked) {
+		return dev, err
 	}
-	return false
+	if opt.wasRemoved(path) {
+		return openWithin(path, erasesKeys)
+	}
+	var used []string
+	if datadir.ReadJSON(filepath.Join(opt.Dir, datadir.DisksFile), &used) == nil && Includes(used, path) {
+		return nil, refusal.New("if the cluster can do without it: clade disk remove DISK; "+
+			"clade disk list shows its number", "disk %s is in use by the node of this machine", path)
+	}
+	return nil, err
+}
+
+func openWithin(path string, patience time.Duration) (device.Device, error) {
+	for range patience / lookAgain {
+		if dev, err := device.OpenFile(path); !errors.Is(err, device.ErrLocked) {
+			return dev, err
+		}
+		time.Sleep(lookAgain)
+	}
+	return device.OpenFile(path)
+}
+
+// wasRemoved reports whether the running node knows the disk as a former member of its cluster.
+func (opt WipeOptions) wasRemoved(path string) bool {
+	node, err := datadir.LoadIdentity(opt.Dir)
+	disk := readIdentity(path)
+	if err != nil || opt.Ask == nil || membership.UUID(disk.Cluster) != node.Cluster {
+		return false
+	}
+	u, err := opt.Ask(UseRequest{Ident: disk})
+	return err == nil && u.Disk == 0 && !u.Unheard
 }
 
 // askNode finds out from the node in a directory whether its cluster needs the disk. The cluster's status would not do: it does not say which

@@ -8,6 +8,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -223,5 +224,34 @@ func TestWipeWaitsForADiskToBeClosed(t *testing.T) {
 	opt := WipeOptions{Dir: t.TempDir(), Path: path, Destroy: []string{uuid.UUID(membership.UUID{1}).String()}, Agreed: func(string) error { return nil }}
 	if _, err := Wipe(opt); err != nil {
 		t.Error(err)
+	}
+}
+
+// A node keeps a removed disk open while it erases the keys. A member of the cluster that another
+// node of the machine uses is refused without that wait.
+func TestWipeWaitsForTheNodeOfARemovedDisk(t *testing.T) {
+	t.Parallel()
+	dir, path := t.TempDir(), filepath.Join(t.TempDir(), "disk")
+	member(t, path, membership.UUID{1})
+	node := datadir.Identity{Node: 1, Cluster: membership.UUID{1}}
+	if err := datadir.WriteJSON(filepath.Join(dir, datadir.IdentityFile), node); err != nil {
+		t.Fatal(err)
+	}
+	used, err := device.OpenFile(path)
+	if err != nil {
+		t.Fatal(err)
+	}
+	opt := WipeOptions{Dir: dir, Path: path, Agreed: func(string) error { return nil }}
+	opt.Ask = func(UseRequest) (*Use, error) { return &Use{Disk: 3}, nil }
+	if _, err := Wipe(opt); err == nil || !strings.Contains(err.Error(), device.ErrLocked.Error()) {
+		t.Errorf("a member in use: %v", err)
+	}
+	closeSoon := sync.OnceFunc(func() { time.AfterFunc(100*time.Millisecond, func() { _ = used.Close() }) })
+	opt.Ask = func(UseRequest) (*Use, error) {
+		closeSoon()
+		return &Use{}, nil
+	}
+	if _, err := Wipe(opt); err != nil {
+		t.Errorf("a removed disk: %v", err)
 	}
 }

@@ -33,8 +33,9 @@ func Locate(disk mesh.KnownDisk, listed []string) (found []string) {
 	var reads sync.WaitGroup
 	for i, path := range paths {
 		reads.Go(func() {
+			readUUID := func() (any, error) { return membership.UUID(readIdentity(path).UUID), nil }
 			select {
-			case r := <-uuidReads.DoChan(path, func() (any, error) { return readUUID(path), nil }):
+			case r := <-uuidReads.DoChan(path, readUUID):
 				matches[i] = r.Val == disk.UUID && (i < len(named) || !isClone(path, disk.Serial))
 			case <-time.After(locatePatience):
 			}
@@ -61,8 +62,8 @@ func Includes(paths []string, path string) bool {
 	return slices.ContainsFunc(paths, func(other string) bool { return other == path || device.Overlap(other, path) })
 }
 
-// readUUID returns zero unless the path holds a readable disk.
-func readUUID(path string) (id membership.UUID) {
+// readIdentity takes no lock. It returns zero unless the path holds a readable disk.
+func readIdentity(path string) (id store.Identity) {
 	if info, err := os.Stat(path); err != nil || info.Mode().Type()&^fs.ModeDevice != 0 {
 		return id // opening a pipe or a character device has effects
 	}
@@ -72,6 +73,6 @@ func readUUID(path string) (id membership.UUID) {
 	}
 	defer f.Close()                  //nolint:errcheck // it was only read
 	size, _ := f.Seek(0, io.SeekEnd) // without a size, it has no identity
-	identity, _ := store.ReadIdentity(readOnly{f, size})
-	return identity.UUID
+	id, _ = store.ReadIdentity(readOnly{f, size})
+	return id
 }
