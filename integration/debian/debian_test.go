@@ -161,7 +161,7 @@ func (s *site) mount(deb, line string, node *machine) {
 		Drive: filepath.Join(unpacked, "usr/bin/clade"), Nics: []guest.Nic{{Bridge: "san", MTU: sanMTU}}})
 	must(t, err)
 	t.Cleanup(func() { must(t, host.Close()) })
-	out, err := host.Run(ctx, `ip link set eth0 mtu 9000 up; rmmod aoe
+	out, err := host.Run(ctx, `hostname host; ip link set eth0 mtu 9000 up; rmmod aoe
 rm -f /bin/modprobe /sbin/modprobe
 printf '#!/bin/sh\nmodule=$1; shift; insmod /modules/$module.ko "$@"\n' > /bin/modprobe
 cp /dev/vda /bin/clade; chmod +x /bin/clade /bin/modprobe
