@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/cluster/admin/history"
+	"clade/cluster/timetext"
 	"clade/raid"
 )
 
@@ -40,6 +41,9 @@ type VolumeLoadHistory struct {
 	WriteBytes     []float64 `json:"write_bytes"`
 	ReadLatencyNs  []int64   `json:"read_latency_ns"` // mean; 0: no requests
 	WriteLatencyNs []int64   `json:"write_latency_ns"`
+
+	AllocatedBytes []uint64 `json:"allocated_bytes"` // sampled once an hour; 0: not known
+	WrittenBytes   []uint64 `json:"written_bytes"`
 }
 
 // DiskLoadHistory is LoadHistory for one disk. See lowlevel.TopDisk.
@@ -85,6 +89,11 @@ func readLoadQuery(w http.ResponseWriter, req *http.Request) (q loadQuery, ok bo
 		refuse(w, http.StatusBadRequest, errors.New("give either a volume or a disk"))
 		return q, false
 	}
+	if q.SinceMs > nowMs {
+		refuse(w, http.StatusBadRequest, fmt.Errorf("the period begins in the future: this node's clock shows %s",
+			timetext.UTC(time.UnixMilli(nowMs))))
+		return q, false
+	}
 	q.UntilMs = min(q.UntilMs, nowMs)
 	return q, true
 }
@@ -115,10 +124,14 @@ func (s *Server) load(w http.ResponseWriter, req *http.Request) {
 	rates := func(figure int) []float64 {
 		return column(points, func(p *history.Point) float64 { return p.Rates[figure] })
 	}
+	sizes := func(figure int) []uint64 {
+		return column(points, func(p *history.Point) uint64 { return uint64(p.Size[figure] * (1 << 20)) })
+	}
 	switch {
 	case q.volume != 0:
 		answer(w, http.StatusOK, &VolumeLoadHistory{at, gaps, rates(history.ReadOps), rates(history.WriteOps),
-			rates(history.ReadBytes), rates(history.WriteBytes), reads, writes})
+			rates(history.ReadBytes), rates(history.WriteBytes), reads, writes,
+			sizes(history.AllocatedMiB), sizes(history.WrittenMiB)})
 	case q.disk != 0:
 		answer(w, http.StatusOK,
 			&DiskLoadHistory{at, gaps, rates(history.DiskOps), rates(history.DiskBytes), reads, writes})

@@ -66,7 +66,7 @@ func (s *Server) fillFromPeers(ctx context.Context) {
 		if n.ID == s.node.Identity().Node || n.State != "up" || answered == enough {
 			continue
 		}
-		err := s.history.Fill(ctx, time.Now(), func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
+		err := s.history.Fill(ctx, time.Now, func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
 			poll.Sleep(ctx, 20*time.Millisecond) // a new node copies a whole year
 			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 			defer cancel()
@@ -83,13 +83,16 @@ func (s *Server) fillFromPeers(ctx context.Context) {
 func (s *Server) inventory(ctx context.Context) (history.Inventory, error) {
 	ctx, cancel := context.WithTimeout(ctx, statusTimeout)
 	defer cancel()
-	x := history.Inventory{Volumes: map[uint32]history.Name{}, Space: map[string]history.Space{}}
+	x := history.Inventory{Volumes: map[uint32]history.Name{}, Space: map[string]history.Space{},
+		Sizes: map[uint32]history.Space{}}
 	st, err := s.work.Status.Now(ctx)
 	if err != nil {
 		return x, err
 	}
 	for i := range st.Volumes {
-		x.Volumes[uint32(st.Volumes[i].ID)] = history.Name{Name: st.Volumes[i].Name, Address: st.Volumes[i].Address}
+		v := &st.Volumes[i]
+		x.Volumes[uint32(v.ID)] = history.Name{Name: v.Name, Address: v.Address}
+		x.Sizes[uint32(v.ID)] = history.Space{Allocated: v.AllocatedBytes, Written: v.WrittenBytes}
 	}
 	addSpace := func(class string, c *report.Capacity) {
 		if c != nil && c.RawBytes > 0 {

@@ -52,4 +52,5 @@ func TestAFillingClusterAlerts(t *testing.T) {
 	n.eventually(lowlevel.PathStatus, `"key":"filling","what":"the cluster will be full`)
 	n.expect("GET "+lowlevel.PathLoad+"?volume=1&disk=1", "", 400)
 	n.expect("GET "+lowlevel.PathTop+"?since_ms=-1", "", 400)
+	n.expect("GET "+lowlevel.PathTop+"?since_ms=99999999999999", "", 400, "clock")
 }

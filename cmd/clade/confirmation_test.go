@@ -19,16 +19,16 @@ func (answer onQuestion) Write(b []byte) (int, error) {
 }
 
 // answerAfter runs a command at a terminal, and says yes after some other commands have run.
-func (n *oneNode) answerAfter(t *testing.T, command string, meanwhile ...string) error {
+func (s *script) answerAfter(t *testing.T, dir, command string, meanwhile ...string) error {
 	keyboard, terminal := newTerminal(t)
 	defer terminal.Close()
 	root := newRootCommand()
-	root.SetArgs(append(strings.Fields(command), "--dir", n.work+"/n1"))
+	root.SetArgs(append(strings.Fields(command), "--dir", s.work+"/"+dir))
 	root.SetIn(terminal)
 	root.SetOut(io.Discard)
 	root.SetErr(onQuestion(func() {
 		for _, other := range meanwhile {
-			n.ok(nil, other)
+			sites{s}.expect(dir, other)
 		}
 		keyboard.WriteString("y\n")
 	}))
@@ -54,7 +54,7 @@ func TestAnAnswerHoldsOnlyForItsQuestion(t *testing.T) {
 		{"volume migrate web --disks 2", "volume rename web www", "www"},
 		{"site off", "volume create late --size 1MiB --disks 1", "volumes (5) stop"},
 	} {
-		err := n.answerAfter(t, c.command, strings.Split(c.meanwhile, ";")...)
+		err := n.answerAfter(t, "n1", c.command, strings.Split(c.meanwhile, ";")...)
 		if err == nil || !strings.Contains(err.Error(), "has changed") || !strings.Contains(err.Error(), c.now) {
 			t.Fatalf("%s, after %s: %v", c.command, c.meanwhile, err)
 		}
@@ -70,9 +70,31 @@ func TestAnAnswerHoldsOnlyForItsQuestion(t *testing.T) {
 		{"site off", "volume delete late --yes"},
 		{"disk detach 1"},
 	} {
-		if err := n.answerAfter(t, c[0], c[1:]...); err != nil {
+		if err := n.answerAfter(t, "n1", c[0], c[1:]...); err != nil {
 			t.Fatal(c, err)
 		}
+	}
+}
+
+func TestAnAnswerForAPeerHoldsOnlyForItsVolumes(t *testing.T) {
+	t.Parallel()
+	s := pairedSites(t, "64MiB")
+	replicate := func(name string) []string {
+		return []string{"volume create " + name + " --size 4MiB", "replication start " + name + " --to dr --every 1h",
+			"replication sync " + name}
+	}
+	for _, command := range replicate("db") {
+		s.expect("prod", command)
+	}
+	err := s.answerAfter(t, "prod", "replication demote --peer dr", replicate("logs")...)
+	if err == nil || !strings.Contains(err.Error(), "e7.2 is demoted") {
+		t.Fatal(err)
+	}
+	if err := s.answerAfter(t, "prod", "replication demote --peer dr"); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.answerAfter(t, "dr", "replication promote --peer prod"); err != nil {
+		t.Fatal(err)
 	}
 }
 

@@ -71,8 +71,9 @@ func (f *file) use(writes bool, work func(*bolt.Tx) error) (err error) {
 	}
 	// Other errors of the system, such as a full disk, say nothing about the contents.
 	errno, ofSystem := errors.AsType[syscall.Errno](err)
+	_, ofFile := errors.AsType[*os.PathError](err)
 	switch {
-	case errno == syscall.EFBIG, errno == syscall.EINVAL: // a page number is garbage
+	case errno == syscall.EFBIG, errno == syscall.EINVAL, ofFile && !ofSystem: // a page number is garbage
 	case errors.Is(err, bolterrors.ErrMaxSizeReached), errors.Is(err, bolterrors.ErrIncompatibleValue):
 	case err == nil, ofSystem, f.db != nil, errors.Is(err, bolterrors.ErrTimeout):
 		return err

@@ -21,6 +21,7 @@ type Name struct{ Name, Address string }
 type Inventory struct {
 	Volumes map[uint32]Name
 	Space   map[string]Space // as in Summary
+	Sizes   map[uint32]Space // of the volumes
 }
 
 // History is the history that one node keeps. It is safe for concurrent use.
@@ -36,6 +37,7 @@ type History struct {
 	minute  *totals
 
 	storedS  int64 // the last minute that was stored
+	sizedS   int64 // the last hour in which the volumes' sizes were stored
 	gapEnded bool  // see TakeGap
 }
 
@@ -80,7 +82,11 @@ func (h *History) SetInventory(x Inventory) {
 	defer h.mu.Unlock()
 	maps.DeleteFunc(h.names, func(id uint32, _ Name) bool { return h.minute.volumes[id] == nil })
 	maps.Copy(h.names, x.Volumes)
-	h.minute.Space = x.Space
+	h.minute.Space, h.minute.sizes = x.Space, byID{}
+	for id, size := range x.Sizes {
+		h.minute.sizes.add(id, Figures{AllocatedMiB: float64(size.Allocated), WrittenMiB: float64(size.Written)},
+			1.0/(1<<20))
+	}
 }
 
 // store writes the current minute in one transaction, and empties it even if that fails.
@@ -91,6 +97,11 @@ func (h *History) store() error {
 	}
 	h.gapEnded = h.gapEnded || h.storedS != h.minuteS-minuteS || !tiers[0].isComplete(minute.Seconds)
 	h.storedS = h.minuteS
+	if hour := tiers[1].floor(h.minuteS); hour == h.sizedS {
+		minute.sizes = nil
+	} else if len(minute.sizes) > 0 {
+		h.sizedS = hour
+	}
 	return h.file.use(true, func(tx *bolt.Tx) error {
 		whole := minute
 		tiers[0].each(tx, h.minuteS, h.minuteS+1, func(beforeRestart *record) {

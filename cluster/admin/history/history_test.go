@@ -28,6 +28,7 @@ type world struct {
 	now   time.Time
 	nodes [2]wire.Load
 	path  string
+	size  Space // of volume 7
 }
 
 func newWorld(t testing.TB) *world {
@@ -72,11 +73,14 @@ func (w *world) run(d time.Duration, node int, iops uint64) (failure error) {
 		_, err := w.Sample(w.now, []wire.Load{w.nodes[0], w.nodes[1]})
 		failure = errors.Join(failure, err)
 		if w.NeedsInventory() {
-			w.SetInventory(Inventory{map[uint32]Name{7: {"db", "e7.1"}}, map[string]Space{"": {}}})
+			w.SetInventory(Inventory{map[uint32]Name{7: {"db", "e7.1"}}, map[string]Space{"": {}},
+				map[uint32]Space{7: w.size}})
 		}
 	}
 	return failure
 }
+
+func (w *world) clock() time.Time { return w.now }
 
 func (w *world) last(d time.Duration) Period {
 	return Period{w.now.Add(-d).UnixMilli(), w.now.UnixMilli() + 1}
@@ -182,6 +186,34 @@ func TestAWrongClockErasesNothing(t *testing.T) {
 	}
 }
 
+func TestANodeCopiesNothingFromOneWhoseClockIsOff(t *testing.T) {
+	right, wrong := newWorld(t), newWorld(t)
+	wrong.run(10*time.Minute, 0, 100)
+	right.now = wrong.now.Add(time.Hour)
+	err := right.Fill(t.Context(), right.clock, func(_ context.Context, q json.RawMessage) (json.RawMessage, error) {
+		reply, _, err := wrong.Answer(wrong.now, q)
+		return reply, err
+	})
+	if top := right.top(right.last(2 * time.Hour)); err == nil || len(top.Volumes) > 0 {
+		t.Errorf("%v: %+v", err, top)
+	}
+}
+
+func TestAnIdleVolumeHasItsSizeInEveryPeriod(t *testing.T) {
+	w := newWorld(t)
+	w.size = Space{Allocated: 10 << 40, Written: 3 << 20}
+	w.run(20*time.Hour, 0, 0)
+	w.size.Written = 5 << 40
+	w.run(8*time.Hour+30*time.Minute, 0, 0)
+	for period, first := range map[time.Duration]float64{10 * time.Minute: 5 << 20, 24 * time.Hour: 3, 999 * time.Hour: 3} {
+		points, _ := w.Points(w.last(period), 7, 0)
+		if !near(points[0].Size[WrittenMiB], first) || !near(points[len(points)-1].Size[WrittenMiB], 5<<20) ||
+			slices.ContainsFunc(points, func(p Point) bool { return !near(p.Size[AllocatedMiB], 10<<20) }) {
+			t.Errorf("%v: from %v to %v", period, points[0].Size, points[len(points)-1].Size)
+		}
+	}
+}
+
 func TestDamageCostsOnlyTheHistory(t *testing.T) {
 	w := newWorld(t)
 	w.run(2*time.Hour, 0, 100)
@@ -244,22 +276,33 @@ func TestAFileThatCannotBeWrittenIsRetried(t *testing.T) {
 	}
 }
 
+// idStep spreads the ids of volumes, as in a cluster that has created 60 million of them.
+const idStep = 15000
+
 // fill records more than a year in which all volumes and disks are busy. To be quick, it stores the
 // same record for each day, hour and minute, and consolidates only the last hours.
 func (w *world) fill(volumes, disks uint32, after func()) {
 	busy := newTotals()
 	busy.Seconds, busy.Space = minuteS, map[string]Space{"": {1 << 50, 1 << 50, 1 << 50}}
-	for id := range volumes {
-		busy.volumes.add(id+1, Figures{1, 2, 3e3, 4e3, 5e6, 6e6}, float64(60+id))
-		w.names[id+1] = Name{fmt.Sprintf("pvc-%036d", id), "e100.100"}
+	sizes := byID{}
+	for i := range volumes {
+		id := (i + 1) * idStep
+		busy.volumes.add(id, Figures{1, 2, 3e3, 4e3, 5e6, 6e6}, float64(60+i))
+		sizes.add(id, Figures{1, 2}, float64(60+i))
+		w.names[id] = Name{fmt.Sprintf("pvc-%036d", id), "e100.100"}
 	}
 	for id := range disks {
 		busy.disks.add(id+1, Figures{1, 2, 3, 4e3, 5e6, 6e6}, float64(60+id))
 	}
-	encoded, start := busy.encode(0), w.now.Unix()
+	plain, start := busy.encode(0), w.now.Unix()
+	busy.sizes = sizes
+	withSizes := busy.encode(0)
 	for _, t := range slices.Backward(tiers) {
 		for i := int64(t.kept) + 30; i > 0; i-- {
-			startS := start - i*t.stepS
+			startS, encoded := start-i*t.stepS, plain
+			if startS%hourS == 0 {
+				encoded = withSizes
+			}
 			binary.LittleEndian.PutUint32(encoded, checksum(encoded, startS))
 			err := w.file.use(true, func(tx *bolt.Tx) error { return t.insert(tx, startS, encoded, start) })
 			if after(); err != nil {
@@ -268,6 +311,7 @@ func (w *world) fill(volumes, disks uint32, after func()) {
 		}
 	}
 	for range 150 {
+		busy.sizes = sizes
 		w.minute, w.minuteS, w.now = busy, w.now.Unix(), w.now.Add(time.Minute)
 		if err := w.store(); err != nil {
 			w.t.Fatal(err)
@@ -289,7 +333,7 @@ func TestAYearOfTheLargestClusterStaysBelow200MiB(t *testing.T) {
 	}
 	const day = 24 * time.Hour
 	for period, least := range map[time.Duration]int{day: 1440, 31 * day: 31 * 24, 365 * day: 365} {
-		if points, _ := w.Points(w.last(period), 4096, 0); len(points) < least || len(points) > least+200 {
+		if points, _ := w.Points(w.last(period), 4096*idStep, 0); len(points) < least || len(points) > least+200 {
 			t.Errorf("%d points in %v", len(points), period)
 		}
 	}
@@ -304,7 +348,7 @@ func BenchmarkADayOf1000Volumes(b *testing.B) {
 	day := w.last(24 * time.Hour)
 	for b.Loop() {
 		w.top(day)
-		w.Points(day, 1000, 0)
+		w.Points(day, 1000*idStep, 0)
 	}
 }
 
@@ -365,8 +409,8 @@ func TestANodeCopiesWhatItHasMissed(t *testing.T) {
 	}
 	requests := 0
 	fill := func() {
-		err := down.Fill(t.Context(), down.now, func(_ context.Context, q json.RawMessage) (json.RawMessage, error) {
-			reply, _, err := up.Answer(q)
+		err := down.Fill(t.Context(), down.clock, func(_ context.Context, q json.RawMessage) (json.RawMessage, error) {
+			reply, _, err := up.Answer(down.now, q)
 			if requests++; len(reply) > 60<<10 {
 				t.Errorf("a reply has %d bytes", len(reply))
 			}

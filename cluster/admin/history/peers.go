@@ -24,6 +24,7 @@ const (
 // request has a key of its own, by which a node tells it from other requests.
 type request struct {
 	Span *span `json:"history"`
+	NowS int64 `json:"now_s"` // by the asking node's clock
 }
 
 type span struct {
@@ -70,7 +71,7 @@ func (h *History) gaps(now time.Time) (all []span, _ error) {
 }
 
 // Answer answers a request of another node's Fill. It returns false for any other request.
-func (h *History) Answer(raw json.RawMessage) (reply json.RawMessage, isOurs bool, _ error) {
+func (h *History) Answer(now time.Time, raw json.RawMessage) (reply json.RawMessage, isOurs bool, _ error) {
 	var q request
 	if json.Unmarshal(raw, &q) != nil || q.Span == nil {
 		return nil, false, nil
@@ -78,6 +79,9 @@ func (h *History) Answer(raw json.RawMessage) (reply json.RawMessage, isOurs boo
 	x := q.Span
 	if x.Level < 0 || x.Level >= len(tiers) || x.Skip < 0 || x.Skip > 1<<20 {
 		return nil, true, errors.New("the request for history is malformed")
+	}
+	if offS := now.Unix() - q.NowS; max(offS, -offS) > minuteS { // the records would land at a wrong time
+		return nil, true, errors.New("the clocks of the two nodes differ")
 	}
 	var stream []byte
 	err := h.view(func(tx *bolt.Tx) {
@@ -96,18 +100,18 @@ func (h *History) Answer(raw json.RawMessage) (reply json.RawMessage, isOurs boo
 type Ask func(context.Context, json.RawMessage) (json.RawMessage, error)
 
 // Fill copies the records that this node lacks from another node.
-func (h *History) Fill(ctx context.Context, now time.Time, ask Ask) error {
-	spans, err := h.gaps(now)
+func (h *History) Fill(ctx context.Context, now func() time.Time, ask Ask) error {
+	spans, err := h.gaps(now())
 	for i := 0; i < len(spans) && err == nil; i++ {
-		err = h.fillSpan(ctx, spans[i], now.Unix(), ask)
+		err = h.fillSpan(ctx, spans[i], now, ask)
 	}
 	return err
 }
 
-func (h *History) fillSpan(ctx context.Context, x span, nowS int64, ask Ask) error {
+func (h *History) fillSpan(ctx context.Context, x span, now func() time.Time, ask Ask) error {
 	t := tiers[x.Level]
 	for stream := []byte(nil); ; x.Skip = len(stream) {
-		q, _ := json.Marshal(request{&x}) // it has only numbers
+		q, _ := json.Marshal(request{&x, now().Unix()}) // it has only numbers
 		reply, err := ask(ctx, q)
 		var chunk []byte
 		if err == nil {
@@ -128,7 +132,7 @@ func (h *History) fillSpan(ctx context.Context, x span, nowS int64, ask Ask) err
 			}
 			received, stream, x.FromS = append(received, r), stream[end:], r.endS
 		}
-		if err := h.adopt(t, received, nowS); err != nil || len(chunk) < chunkBytes {
+		if err := h.adopt(t, received, now().Unix()); err != nil || len(chunk) < chunkBytes {
 			return err
 		}
 	}

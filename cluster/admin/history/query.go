@@ -50,14 +50,22 @@ type Point struct {
 	EndMs    int64
 	AfterGap bool    // nothing was recorded between the previous point and this one
 	Rates    Figures // of the selected volume or disk
+	Size     Figures // of the selected volume, as last recorded
 }
 
 // Points returns the intervals of a period, with the rates of one volume or one disk; 0 is none.
 func (h *History) Points(p Period, volume, disk uint32) (points []Point, _ error) {
 	err := h.view(func(tx *bolt.Tx) {
-		endS := int64(0)
+		endS, size := int64(0), Figures{}
+		noteSize := func(r *record) {
+			if volume != 0 && len(r.sizes.encoded) > 0 {
+				size = r.sizes.find(volume)
+			}
+		}
+		tiers[0].each(tx, p.SinceMs/1000-hourS, p.SinceMs/1000, noteSize)
 		h.each(tx, p, func(r *record) {
-			x := Point{Summary: r.Summary, EndMs: r.endS * 1000, AfterGap: endS != 0 && r.startS > endS}
+			noteSize(r)
+			x := Point{Summary: r.Summary, EndMs: r.endS * 1000, AfterGap: endS != 0 && r.startS > endS, Size: size}
 			if volume != 0 {
 				x.Rates = r.volumes.find(volume)
 			} else if disk != 0 {

@@ -33,6 +33,13 @@ const (
 	DiskBytes = WriteBytes
 )
 
+// The figures of a volume's size, which are not rates.
+const (
+	AllocatedMiB = iota
+	WrittenMiB
+	sizeFigures // their number
+)
+
 func (f *Figures) add(other Figures, factor float64) {
 	for i := range f {
 		f[i] += other[i] * factor
@@ -86,6 +93,8 @@ func (s *Summary) add(later *Summary) {
 type totals struct {
 	Summary
 	volumes, disks byID
+	// sizes has the latest size of each volume. To bound the file, only one minute an hour stores it.
+	sizes byID
 }
 
 type byID map[uint32]*Figures
@@ -112,31 +121,41 @@ func (t *totals) add(r *record) {
 	for id, rates := range r.disks.all() {
 		t.disks.add(id, rates, r.Seconds)
 	}
+	if len(r.sizes.encoded) > 0 {
+		t.sizes = byID{}
+		for id, size := range r.sizes.all() {
+			t.sizes.add(id, size, 1)
+		}
+	}
 }
 
 // record is a stored interval. Its rows point into the file, and are valid during the transaction.
 //
-// It is encoded as a checksum, the lengths of the summary and of the volumes' rows, the
-// summary as JSON, the volumes' rows, and the disks' rows.
+// It is encoded as a checksum, and then the summary as JSON and the three lists of rows, each after
+// its length.
 type record struct {
 	Summary
-	startS, endS   int64 // Unix time
-	volumes, disks rows
-	encoded        []byte
+	startS, endS          int64 // Unix time
+	volumes, disks, sizes rows
+	encoded               []byte
 }
 
-// rows has an id and six rates for each volume or disk, sorted by id.
-type rows []byte
+// rows lists volumes or disks by id. Each row has the difference to the previous id as a varint,
+// and three bytes for each pair of figures.
+type rows struct {
+	encoded []byte
+	figures int // in each row
+}
 
 const (
-	headerBytes = 12
-	rowBytes    = 4 + 6*12/8
-	// rowsMax bounds the file. It allows for 4,096 volumes and 512 disks that are all busy. Beyond
+	checksumBytes = 4
+	// These bound the file. They allow for 4,096 volumes and 512 disks that are all busy. Beyond
 	// that, the least busy volumes are recorded as idle.
-	rowsMax = 4096 + 512
+	volumesMax = 4096
+	rowsMax    = volumesMax + 512
 )
 
-// A rate is stored as a float with 6 bits of exponent and 6 bits of mantissa. That covers 2^-20 to
+// A figure is stored as a float with 6 bits of exponent and 6 bits of mantissa. That covers 2^-20 to
 // 2^44 with an error below 1 %, and makes a year of 4,096 volumes fit.
 const (
 	droppedBits = 23 - 6
@@ -159,18 +178,19 @@ func unpack(code uint32) float64 {
 	return float64(math.Float32frombits((code + lowestCode) << droppedBits))
 }
 
-// appendRows encodes the totals with the most requests, up to a limit.
-func appendRows(b []byte, m byID, seconds float64, limit int) []byte {
+// encodeRows encodes the first figures of the totals, as rates. If there are more totals than the
+// limit, it takes those whose first two figures are largest.
+func encodeRows(m byID, figures int, seconds float64, limit int) (b []byte) {
 	ids := slices.Collect(maps.Keys(m))
 	if len(ids) > limit {
-		ops := func(id uint32) float64 { return m[id][ReadOps] + m[id][WriteOps] }
-		slices.SortFunc(ids, func(a, b uint32) int { return cmp.Compare(ops(b), ops(a)) })
+		slices.SortFunc(ids, func(a, b uint32) int { return cmp.Compare(m[b][0]+m[b][1], m[a][0]+m[a][1]) })
 		ids = ids[:limit]
 	}
 	slices.Sort(ids)
+	previous := uint32(0)
 	for _, id := range ids {
-		b = binary.LittleEndian.AppendUint32(b, id)
-		for f, i := m[id], 0; i < len(f); i += 2 {
+		b, previous = binary.AppendUvarint(b, uint64(id-previous)), id
+		for f, i := m[id], 0; i < figures; i += 2 {
 			pair := pack(f[i]/seconds) | pack(f[i+1]/seconds)<<12
 			b = append(b, byte(pair), byte(pair>>8), byte(pair>>16))
 		}
@@ -178,28 +198,28 @@ func appendRows(b []byte, m byID, seconds float64, limit int) []byte {
 	return b
 }
 
-func (r rows) id(row int) uint32 { return binary.LittleEndian.Uint32(r[row*rowBytes:]) }
-
-func (r rows) rates(row int) (f Figures) {
-	for b, i := r[row*rowBytes+4:], 0; i < len(f); b, i = b[3:], i+2 {
-		pair := uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16
-		f[i], f[i+1] = unpack(pair&highestCode), unpack(pair>>12)
-	}
-	return f
-}
-
 func (r rows) all() iter.Seq2[uint32, Figures] {
 	return func(yield func(uint32, Figures) bool) {
-		for row := 0; row < len(r)/rowBytes && yield(r.id(row), r.rates(row)); row++ {
+		for b, id := r.encoded, uint32(0); len(b) > 0; {
+			step, n := binary.Uvarint(b)
+			b, id = b[n:], id+uint32(step)
+			var f Figures
+			for i := 0; i < r.figures; b, i = b[3:], i+2 {
+				pair := uint32(b[0]) | uint32(b[1])<<8 | uint32(b[2])<<16
+				f[i], f[i+1] = unpack(pair&highestCode), unpack(pair>>12)
+			}
+			if !yield(id, f) {
+				return
+			}
 		}
 	}
 }
 
-// find returns the rates of one volume or disk, which are zero if it was idle.
-func (r rows) find(id uint32) Figures {
-	for row := range len(r) / rowBytes {
-		if r.id(row) == id {
-			return r.rates(row)
+// find returns the figures of one volume or disk, which are zero if it has no row.
+func (r rows) find(wanted uint32) Figures {
+	for id, f := range r.all() {
+		if id == wanted {
+			return f
 		}
 	}
 	return Figures{}
@@ -208,30 +228,37 @@ func (r rows) find(id uint32) Figures {
 // encode requires that some time was recorded.
 func (t *totals) encode(startS int64) []byte {
 	summary, _ := json.Marshal(&t.Summary) // it has only finite numbers
-	b := make([]byte, headerBytes, headerBytes+len(summary)+rowBytes*(len(t.volumes)+len(t.disks)))
-	b = appendRows(append(b, summary...), t.volumes, t.Seconds, max(rowsMax-len(t.disks), 0))
-	binary.LittleEndian.PutUint32(b[4:], uint32(len(summary)))
-	binary.LittleEndian.PutUint32(b[8:], uint32(len(b)-headerBytes-len(summary)))
-	b = appendRows(b, t.disks, t.Seconds, rowsMax)
+	b := make([]byte, checksumBytes)
+	for _, part := range [][]byte{
+		summary,
+		encodeRows(t.volumes, len(Figures{}), t.Seconds, max(rowsMax-len(t.disks), 0)),
+		encodeRows(t.disks, len(Figures{}), t.Seconds, rowsMax),
+		encodeRows(t.sizes, sizeFigures, 1, volumesMax),
+	} {
+		b = append(binary.LittleEndian.AppendUint32(b, uint32(len(part))), part...)
+	}
 	binary.LittleEndian.PutUint32(b, checksum(b, startS))
 	return b
 }
 
 // checksum covers the record's key, so that a damaged key cannot move it to another time.
 func checksum(b []byte, startS int64) uint32 {
-	return crc32.Update(crc32.ChecksumIEEE(key(startS)), crc32.IEEETable, b[4:])
+	return crc32.Update(crc32.ChecksumIEEE(key(startS)), crc32.IEEETable, b[checksumBytes:])
 }
 
 // decode returns nil for a record that is missing or damaged.
 func decode(b []byte, startS, stepS int64) *record {
-	if len(b) < headerBytes || binary.LittleEndian.Uint32(b) != checksum(b, startS) {
+	if len(b) < checksumBytes || binary.LittleEndian.Uint32(b) != checksum(b, startS) {
 		return nil
 	}
-	summaryEnd := headerBytes + binary.LittleEndian.Uint32(b[4:])
-	volumesEnd := summaryEnd + binary.LittleEndian.Uint32(b[8:])
-	r := &record{startS: startS, endS: startS + stepS, encoded: b,
-		volumes: b[summaryEnd:volumesEnd], disks: b[volumesEnd:]}
-	if json.Unmarshal(b[headerBytes:summaryEnd], &r.Summary) != nil {
+	var parts [4][]byte
+	for i, rest := 0, b[checksumBytes:]; i < len(parts); i++ {
+		length := binary.LittleEndian.Uint32(rest)
+		parts[i], rest = rest[4:4+length], rest[4+length:]
+	}
+	r := &record{startS: startS, endS: startS + stepS, encoded: b, volumes: rows{parts[1], len(Figures{})},
+		disks: rows{parts[2], len(Figures{})}, sizes: rows{parts[3], sizeFigures}}
+	if json.Unmarshal(parts[0], &r.Summary) != nil {
 		return nil
 	}
 	return r
