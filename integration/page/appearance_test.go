@@ -232,7 +232,7 @@ func testFits(t *testing.T, b *browser) {
 		{"large", large, []string{"", "volumes", "volumes/e7.1", "hosts"}},
 		{"broken", broken, []string{"", "volumes/e7.6", "nodes", "disks", "events"}},
 		{"rotting", rotting,
-			[]string{"volumes", "disks", "disks/2", "history", "groups", "backups", "alerts", "tokens"}},
+			[]string{"volumes", "disks", "disks/2", "history", "groups", "groups/vm", "backups", "alerts", "tokens"}},
 		{"clones", withClones, []string{"volumes", "volumes/e7.1", "volumes/e7.3"}},
 		{"replicated", withReplication, []string{"replication", "volumes/e7.2"}},
 		{"node-down", nodeDown, []string{"", "volumes", "nodes"}},
@@ -240,6 +240,7 @@ func testFits(t *testing.T, b *browser) {
 		b.openAsAdmin(t, serveRecorded(t, shelf.edit, working))
 		for _, page := range shelf.pages {
 			b.visit(t, page)
+			b.holds(t, `!document.querySelector(".page").textContent.includes("Loading…")`)
 			for width, scheme := range map[int]string{*phone: "dark", 1280: "light"} {
 				b.resize(t, width, scheme)
 				b.holds(t, fmt.Sprintf("document.documentElement.scrollWidth <= %d", width))

@@ -29,7 +29,7 @@ func testUntouchedDialogs(t *testing.T, b *browser) {
 		"volume create db --size 8MiB --thin --layout 1+1 --class tape --domain machine --attach web",
 		"volume limit db --iops 77 --mbps 0.5", "volume label db Env=a=b tier=gold",
 		"snapshot schedule db --weekly 3 --monthly 4 --when-full delete --timezone Asia/Kolkata",
-		"snapshot create db monday",
+		"snapshot create db monday", "snapshot schedule --label tier=gold --monthly 2 --timezone Asia/Kathmandu",
 		"volume create log --size 8MiB --thin", "group create vm log",
 		"group schedule vm --hourly 5 --timezone America/St_Johns",
 		"alert set --mail-to a@example.org,b@example.org --smtp-tls tls --smtp-user ops --mail-from c@example.org "+
@@ -40,7 +40,7 @@ func testUntouchedDialogs(t *testing.T, b *browser) {
 		"backup schedule --group vm --daily 3")
 	c.useToken(t)
 	var submitted []string
-	for _, page := range [][2]string{{"volumes", "#trash"}, {"volumes/db", "#snapshots tbody"},
+	for _, page := range [][2]string{{"volumes", "#snapshot-rules tbody"}, {"volumes/db", "#snapshots tbody"},
 		{"groups/vm", "#snapshots"}, {"nodes", "#racks"}, {"disks", "#disks"}, {"hosts", "#hosts"},
 		{"alerts", "#open-alerts"}, {"backups", "#backup-schedules"}, {"replication", "#peers"}, {"tokens", "tbody"}} {
 		c.visit(t, page[0])
@@ -139,7 +139,8 @@ func (c *console) settings(t *testing.T) string {
 	var schedules []api.BackupSchedule // the one that was set last is listed last
 	json.Unmarshal(get("backup-schedules"), &schedules)
 	slices.SortFunc(schedules, func(a, b api.BackupSchedule) int { return strings.Compare(a.Volume, b.Volume) })
-	all := []any{alerts.Mail, s.TrashSeconds, s.Hosts, schedules, string(get("backup-repositories"))}
+	all := []any{alerts.Mail, s.TrashSeconds, s.Hosts, schedules, string(get("backup-repositories")),
+		string(get("snapshot-schedules"))}
 	for _, v := range s.Volumes {
 		all = append(all, v.Name, v.SizeBytes, v.Layout, v.NextLayout, v.Domain, v.Class, v.Limit, v.Labels, v.Strict,
 			v.Protected, v.Attached, string(get("volumes/"+v.Address+"/schedule")))
@@ -236,6 +237,17 @@ func testConfirmations(t *testing.T, b *browser) {
 	c.begin(t, "#snapshots", "Schedule", "daily", "2", "timezone", "europe/BERLIN")
 	c.finish(t)
 	c.shows(t, "#snapshots h2 .quiet", "the schedule keeps 2 daily (Europe/Berlin)")
+	c.visit(t, "volumes")
+	c.begin(t, "#snapshot-rules", "Add a schedule", "label", "tier=gold", "weekly", "4")
+	c.submit(t)
+	c.holds(t, `document.querySelector("#dialog-plan").textContent.includes("covers b")`)
+	c.finish(t)
+	c.visit(t, "volumes/b")
+	c.holds(t, `document.querySelector("#snapshots h2").textContent.includes("many volumes keep 4 weekly")`)
+	c.visit(t, "volumes")
+	c.begin(t, "#snapshot-rules", "Remove")
+	c.finish(t)
+	c.counts(t, "#snapshot-rules tbody tr", 0)
 	c.visit(t, "alerts")
 	c.begin(t, "#alert-targets", "Set mail", "to", "a@example.org", "server", "127.0.0.1:1", "user", "ops")
 	c.submit(t)

@@ -61,9 +61,23 @@ func serveRecorded(t testing.TB, edit func(*report.LocalStatus),
 			return
 		}
 		_ = json.NewEncoder(w).Encode(admin.VolumeLoadHistory{AtMs: h.AtMs, ReadIOPS: h.IOPS, WriteIOPS: h.IOPS,
-			ReadBytes: h.ReadBytes, WriteBytes: h.WriteBytes, ReadLatencyNs: h.TypicalNs, WriteLatencyNs: h.SlowNs})
+			ReadBytes: h.ReadBytes, WriteBytes: h.WriteBytes, ReadLatencyNs: h.TypicalNs, WriteLatencyNs: h.SlowNs,
+			AllocatedBytes: h.UsableBytes, WrittenBytes: h.AllocatedBytes})
 	})
 	serveHistory(mux, s)
+	for route, answer := range map[string]any{
+		"snapshot-schedules": []api.SnapshotRule{{All: true, Schedule: api.Schedule{Daily: 7}},
+			{Label: "owner=" + longName, Schedule: api.Schedule{Hourly: 24, Monthly: 6, Timezone: "America/St_Johns"}}},
+		"tokens": []api.Token{{Name: longName, Role: "admin", CreatedMs: s.NowMs, ExpiresMs: s.NowMs + 1}},
+		"alerts": api.Alerts{Targets: []api.AlertTarget{{Kind: "mail", To: longName, Error: "550 " + longName}},
+			Open: []api.OpenAlert{{BeganMs: s.NowMs, What: "node " + longName + " is down"}}},
+		"group-snapshots": []api.GroupSnapshot{{ID: "1", Name: longName[:58], Group: "vm", Kind: "manual",
+			CreatedMs: s.NowMs, Complete: true, Members: []api.GroupMember{}}},
+	} {
+		mux.HandleFunc("GET /v1/"+route, func(w http.ResponseWriter, _ *http.Request) {
+			_ = json.NewEncoder(w).Encode(answer) // Chromium may have left the page
+		})
+	}
 	mux.HandleFunc("GET /v1/events", func(w http.ResponseWriter, _ *http.Request) {
 		list := api.EventList{Events: []api.Event{}, More: true}
 		for i, x := range s.Past {

@@ -83,6 +83,10 @@ func rotting(s *report.LocalStatus) {
 		Do: "replace it: clade disk replace 2 PATH --node n1; to keep using it: clade disk dismiss 2"}}
 	s.Volumes[1].Protected, s.Volumes[1].Labels = true, map[string]string{"env": "production", "owner": longName}
 	s.Volumes[2].Trash = &api.Trash{Name: longName, ExpiresMs: s.NowMs}
+	s.Volumes[5].Group = "vm"
+	s.Groups = []api.Group{{ID: 1, Name: "vm", Health: "healthy", Volumes: []string{longName}, VolumeIDs: []uint64{6},
+		SnapshotCount: 1, Schedule: api.Schedule{Hourly: 24, Daily: 7}}}
+	s.Problems = []report.Problem{{Key: "slow-logs", What: "the system disks are slow"}}
 }
 
 func testRemedies(t *testing.T, b *browser) {
@@ -98,6 +102,8 @@ func testRemedies(t *testing.T, b *browser) {
 	b.begin(t, "#disks [data-key='2']", "Dismiss")
 	b.shows(t, "#dialog .cli code", "clade disk dismiss 2")
 	b.click(t, "#dialog .buttons .plain")
+	b.visit(t, "nodes")
+	b.shows(t, "#problems .what", "the system disks are slow") // no other page has it
 	b.visit(t, "disks/1")
 	b.counts(t, "#problems article", 0)
 }
@@ -109,7 +115,7 @@ func BenchmarkPagesWith1000Volumes(b *testing.B) {
 	tab.newTab(b)
 	tab.open(b, url)
 	for i, page := range []string{"", "volumes", "volumes/e7.1", "groups", "nodes", "disks", "disks/1", "hosts",
-		"replication", "backups", "history", "events"} {
+		"replication", "backups", "history", "events", "alerts"} {
 		b.Run("/"+page, func(b *testing.B) {
 			for n := 0; b.Loop(); n++ {
 				search := fmt.Sprintf("?%d-%d", i, n)

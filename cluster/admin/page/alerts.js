@@ -1,30 +1,13 @@
 // Where alerts go, and whether they arrive. The node never returns a URL or a password.
 import { path, request } from "./api.js";
 import { openDialog } from "./dialog.js";
-import { el, redraw } from "./dom.js";
+import { el } from "./dom.js";
 import { clade, moment, parseDuration } from "./format.js";
-import { problemsAbout } from "./problems.js";
+import { polled } from "./polled.js";
+import { problemsOf } from "./problems.js";
 import { action, actionsColumn, badge, card, clipped, none, quiet, table } from "./widgets.js";
 
-/** @type {{status?: Status, alerts?: api.Alerts, error?: string}} */
-const fetched = {};
-
-/**
- * current returns what has arrived so far, and asks again for each new status.
- * @param {Status} s
- */
-function current(s) {
-  if (fetched.status !== s) {
-    fetched.status = s;
-    request("GET", path("alerts"))
-      .then(
-        (alerts) => Object.assign(fetched, { alerts, error: null }),
-        (e) => Object.assign(fetched, { alerts: null, error: e.message }),
-      )
-      .then(redraw);
-  }
-  return fetched;
-}
+const current = polled(() => /** @type {Promise<api.Alerts>} */ (request("GET", path("alerts"))));
 
 /** @param {api.AlertsUpdate} body */
 const change = (body) => request("PATCH", path("alerts"), { body });
@@ -34,13 +17,13 @@ const delivery = (t) => (t.error ? [badge("failed", "failing"), quiet(` ${t.erro
 
 /** @param {Status} s */
 export function alertsPage(s) {
-  const { alerts, error } = current(s);
+  const { answer: alerts, error } = current(s);
   if (!alerts) {
     const text = error ? `The alerts cannot be shown: ${error}` : "Loading…";
     return card("alert-targets", "Alert targets", null, el("p", { class: "quiet empty", role: "status" }, text));
   }
   return [
-    problemsAbout(s, /(^|-)(alerts?|notify)(-|$)/),
+    problemsOf(s, "alerts"),
     card(
       "alert-targets",
       "Alert targets",

@@ -5,7 +5,7 @@ import { editSchedule, repositoriesCard, schedulesCard } from "./backup_settings
 import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { clade, moment, part } from "./format.js";
-import { problemsAbout } from "./problems.js";
+import { problemsOf } from "./problems.js";
 import {
   action,
   actionsColumn,
@@ -51,7 +51,7 @@ export function backupsPage(s, which) {
   const { repositories, schedules, idle, restores, error } = lists(s);
   const uncovered = s.volumes.filter((v) => !v.backups?.some(isScheduled)).length;
   return [
-    problemsAbout(s, /^backup-/),
+    problemsOf(s, "backups"),
     Boolean(error) && el("p", { class: "error" }, `Repositories, schedules and restores may be out of date: ${error}`),
     restores?.length > 0 && restoresCard(s, restores),
     repositories && repositoriesCard(s, repositories),

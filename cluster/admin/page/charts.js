@@ -111,7 +111,8 @@ export function period(s) {
 /** @param {Status} s */
 export const clusterCharts = (s) => chartsCard(s, {}, clusterSpecs);
 /** @param {Status} s @param {Volume} v */
-export const volumeCharts = (s, v) => chartsCard(s, { volume: v.id }, volumeSpecs);
+export const volumeCharts = (s, v) =>
+  chartsCard(s, { volume: v.id }, [...volumeSpecs, { ...spaceSpec, series: spaceSpec.series.slice(0, 2) }]);
 /** @param {Status} s @param {Disk} d */
 export const diskCharts = (s, d) => chartsCard(s, { disk: d.id }, diskSpecs);
 /** @param {Status} s */

@@ -5,7 +5,7 @@ import { classFlags, classOf, classesMatter, setDiskClass } from "./classes.js";
 import { openDialog } from "./dialog.js";
 import { $, el } from "./dom.js";
 import { MiB, bytes, clade, parseSize, whole } from "./format.js";
-import { activity, problemsAbout } from "./problems.js";
+import { activity, problemsAbout, problemsOf } from "./problems.js";
 import {
   action,
   actionsColumn,
@@ -193,10 +193,7 @@ export function disksPage(s) {
   /** @param {Disk} d */
   const inDetails = (d) => isSuspect(s, d) && buttons(s, d); // the other disks' buttons would not fit
   return [
-    problemsAbout(
-      s,
-      /^(disk|unknown|spare|empty|capacity|filling|rebuild|heal|smart|local|move)(-|$)|^node-\d+-disks$/,
-    ),
+    problemsOf(s, "disks"),
     activity(s),
     card(
       "disks",

@@ -5,13 +5,13 @@ import { openDialog } from "./dialog.js";
 import { el, redraw } from "./dom.js";
 import { bytes, clade, count, latency, moment } from "./format.js";
 import { tags } from "./labels.js";
-import { problemsAbout } from "./problems.js";
+import { problemsAbout, problemsOf } from "./problems.js";
 import { replicateButton, replicationCard } from "./replication.js";
 import {
   accessFields,
   accessFlags,
   accessOf,
-  keptText,
+  schedulesText,
   lossOf,
   scheduleFields,
   scheduleFlags,
@@ -52,7 +52,7 @@ const stateBadge = (g) => [
 export function groupsPage(s) {
   const groups = s.groups ?? [];
   const byID = new Map(s.volumes.map((v) => [v.id, v]));
-  return card(
+  const list = card(
     "groups",
     ["Groups ", quiet(String(groups.length))],
     [search("groups", "Search groups"), action("Create group", create, "primary")],
@@ -70,7 +70,7 @@ export function groupsPage(s) {
           sort: (g) => g.newest_snapshot_ms ?? 0,
           cell: (g) => (g.newest_snapshot_ms ? moment(g.newest_snapshot_ms) : none()),
         },
-        { title: "Schedule", look: "wide", cell: (g) => keptText(g.schedule) || none() },
+        { title: "Schedule", look: "wide wrap", cell: (g) => schedulesText(g.schedule, byID.get(g.volume_ids[0])) },
         actionsColumn((g) => action("Take snapshot", () => snapshot(g))),
       ],
       {
@@ -83,6 +83,7 @@ export function groupsPage(s) {
       },
     ),
   );
+  return [problemsOf(s, "groups"), list];
 }
 
 /** @param {Status} s @param {string} name */
@@ -169,11 +170,9 @@ function snapshotList(g) {
 /** @param {Status} s @param {api.Group} g @param {Volume[]} members */
 function snapshotsCard(s, g, members) {
   const { all, error } = snapshotList(g);
-  const [kept, ruled] = [g.schedule, members[0]?.room?.schedule_by_rules].map(keptText);
-  const schedules = [kept && `the schedule keeps ${kept}`, ruled && `schedules for many volumes keep ${ruled}`];
   return card(
     "snapshots",
-    ["Group snapshots ", quiet(schedules.filter(Boolean).join("; ") || "no schedule")],
+    ["Group snapshots ", quiet(schedulesText(g.schedule, members[0]))],
     [action("Schedule", () => schedule(g)), action("Take snapshot", () => snapshot(g), "primary")],
     el("p", { class: "error", hidden: !error }, `The group snapshots cannot be listed: ${error}`),
     all &&

@@ -4,7 +4,7 @@ import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { clade } from "./format.js";
 import { hasNVMe, hasSAN, nvmeOf, sourcesText } from "./nvme.js";
-import { problemsAbout } from "./problems.js";
+import { problemsOf } from "./problems.js";
 import { action, actionsColumn, card, none, quiet, search, table, volumeLinks } from "./widgets.js";
 
 /** @param {Status} s */
@@ -23,7 +23,7 @@ export function hostsPage(s) {
     ),
   ];
   return [
-    problemsAbout(s, /^(host|client|plan9|nvme|open)(-|$)/),
+    problemsOf(s, "hosts"),
     card(
       "hosts",
       ["Hosts ", quiet(String(s.hosts.length))],

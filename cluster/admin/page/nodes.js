@@ -4,7 +4,7 @@ import { openDialog, showSecret } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, moment, part, whole } from "./format.js";
 import { hasNVMe, hasSAN } from "./nvme.js";
-import { activity, problemsAbout } from "./problems.js";
+import { activity, problemsOf } from "./problems.js";
 import { racksCard, setRack } from "./racks.js";
 import { iops } from "./volumes.js";
 import { action, actionsColumn, badge, card, none, quiet, severity, table, volumeLinks } from "./widgets.js";
@@ -34,7 +34,7 @@ export function nodesPage(s) {
   /** @param {ClusterNode} n */
   const paths = (n) => n.paths.filter((p) => p.carrier && p.mtu_ok).length;
   return [
-    problemsAbout(s, /^(node|machine|rack|apart|unnamed|retired|awaited|quorum|clocks|san|links|upgrade|setting)(-|$)/),
+    problemsOf(s, "nodes"),
     card(
       "nodes",
       ["Nodes ", quiet(String(s.nodes.length))],

@@ -30,8 +30,31 @@ export function problems(s) {
   );
 }
 
+/** The keys of the problems that belong on each page. Any other problem is one of the nodes. */
+const keysByPage = {
+  volumes: /^(slots|taken|volume-limit|shelf)(-|$)/,
+  groups: /^groups?-/,
+  disks: /^(disk|unknown|spare|empty|capacity|filling|rebuild|heal|smart|local|moves?|copies)(-|$)|^node-\d+-disks$/,
+  hosts: /^(host|client|plan9|nvme|open)(-|$)/,
+  replication: /^(replication|peer)-/,
+  backups: /^backup-/,
+  alerts: /(^|-)(alerts?|notify)(-|$)/,
+  tokens: /^token-/,
+};
+
 /**
- * problemsAbout shows the problems and notices that belong on a page.
+ * problemsOf shows the problems and notices on a page that lists objects.
+ * @param {Status} s
+ * @param {keyof typeof keysByPage | "nodes"} page
+ */
+export function problemsOf(s, page) {
+  if (page !== "nodes") return problemsAbout(s, keysByPage[page]);
+  const others = [/^volume-\d/, ...Object.values(keysByPage)];
+  return problemsAbout(s, /^(node|local-san)-/, (p) => !others.some((keys) => keys.test(p.key)));
+}
+
+/**
+ * problemsAbout shows the problems and notices of one object.
  * @param {Status} s
  * @param {RegExp} keys
  * @param {(p: report.Problem) => boolean} [also] accepts those with other keys

@@ -5,7 +5,7 @@ import { openDialog } from "./dialog.js";
 import { el } from "./dom.js";
 import { MiB, clade, duration, parseDuration, withUnit } from "./format.js";
 import { peersCard } from "./peers.js";
-import { advice, problemsAbout, progress } from "./problems.js";
+import { advice, problemsOf, progress } from "./problems.js";
 import { amount, nameOf, of } from "./volume_actions.js";
 import { action, badge, card, command, facts, none, quiet, search, severity, table, volumeLink } from "./widgets.js";
 
@@ -64,7 +64,7 @@ export function replicationPage(s) {
   const transfer = ({ transfer: t }) =>
     t ? `${Math.floor((100 * t.done_bytes) / t.total_bytes)}\u00a0%${t.full ? ", full" : ""}` : none();
   return [
-    problemsAbout(s, /^(replication|peer)-/),
+    problemsOf(s, "replication"),
     card(
       "links",
       ["Replicated volumes ", quiet(String(replicated.length))],

@@ -1,34 +1,16 @@
 // The tokens of the admin API. Only administrators may list them.
 import { isAdmin, path, request } from "./api.js";
 import { openDialog, showSecret } from "./dialog.js";
-import { el, redraw } from "./dom.js";
+import { el } from "./dom.js";
 import { clade, moment, parseDuration, withUnit } from "./format.js";
-import { problemsAbout } from "./problems.js";
+import { polled } from "./polled.js";
+import { problemsOf } from "./problems.js";
 import { action, actionsColumn, card, quiet, table } from "./widgets.js";
 
 /** @param {Values} i */
 const lifetimeOf = (i) => (/^(never|off)$/i.test(i.expires) ? "" : withUnit(i.expires, "d"));
 
-/** @type {{status?: Status, all?: api.Token[], error?: string}} */
-const listed = {};
-
-/**
- * tokens returns what has arrived so far, and asks again for each new status.
- * @param {Status} s
- */
-function tokens(s) {
-  if (!isAdmin()) return { error: "this needs an admin token" };
-  if (listed.status !== s) {
-    listed.status = s;
-    request("GET", path("tokens"))
-      .then(
-        (all) => Object.assign(listed, { all, error: null }),
-        (e) => Object.assign(listed, { all: null, error: e.message }),
-      )
-      .then(redraw);
-  }
-  return listed;
-}
+const tokens = polled(() => /** @type {Promise<api.Token[]>} */ (request("GET", path("tokens"))));
 
 /** @param {Status} s @param {api.Token} t */
 function expiry(s, t) {
@@ -38,7 +20,7 @@ function expiry(s, t) {
 
 /** @param {Status} s */
 export function tokensPage(s) {
-  const { all, error } = tokens(s);
+  const { answer: all, error } = isAdmin() ? tokens(s) : { error: "this needs an admin token" };
   const list = card(
     "tokens",
     ["Tokens ", quiet("for the web UI, the command line and the API")],
@@ -58,7 +40,7 @@ export function tokensPage(s) {
         )
       : el("p", { class: "quiet empty", role: "status" }, error ? `The tokens cannot be listed: ${error}` : "Loading…"),
   );
-  return [problemsAbout(s, /^token-/), list];
+  return [problemsOf(s, "tokens"), list];
 }
 
 /** @param {Status} s */

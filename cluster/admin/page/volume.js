@@ -233,11 +233,9 @@ function snapshots(s, v) {
   const { all, usage, error } = snapshotList(v);
   /** @param {api.Snapshot} x */
   const frees = (x) => usage?.snapshots.find((u) => u.id === x.id)?.frees_bytes;
-  const [kept, ruled] = [v.room?.schedule, v.room?.schedule_by_rules].map(change.keptText);
-  const schedules = [kept && `the schedule keeps ${kept}`, ruled && `schedules for many volumes keep ${ruled}`];
   return card(
     "snapshots",
-    ["Snapshots ", quiet(schedules.filter(Boolean).join("; ") || "no schedule")],
+    ["Snapshots ", quiet(change.schedulesText(v.room?.schedule, v))],
     !isReplica(v) && [
       action("Schedule", () => change.schedule(v)),
       action("Take snapshot", () => change.snapshot(v), "primary"),

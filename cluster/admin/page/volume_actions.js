@@ -311,6 +311,16 @@ export const keptText = (now) =>
     .filter((p) => now?.[p])
     .map((p) => `${now[p]} ${p}`)
     .join(", ") + (now?.timezone ? ` (${now.timezone})` : "");
+/**
+ * schedulesText describes the own schedule of a volume or group, and the schedules for many volumes.
+ * @param {api.Schedule} own
+ * @param {Volume} [v] the volume, or a member of the group
+ */
+export function schedulesText(own, v) {
+  const [kept, ruled] = [own, v?.room?.schedule_by_rules].map(keptText);
+  const all = [kept && `the schedule keeps ${kept}`, ruled && `schedules for many volumes keep ${ruled}`];
+  return all.filter(Boolean).join("; ") || "no schedule";
+}
 /** @param {api.Schedule} [now] */
 export const scheduleFields = (now) => [
   ...periods.map((p) => amount(p, p[0].toUpperCase() + p.slice(1), now?.[p])),

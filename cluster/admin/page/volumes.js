@@ -4,6 +4,8 @@ import { dependsOnParent } from "./clones.js";
 import { el } from "./dom.js";
 import { bytes, latency, rate, whole } from "./format.js";
 import { tags } from "./labels.js";
+import { problemsOf } from "./problems.js";
+import { snapshotRulesCard } from "./snapshot_rules.js";
 import { selectColumn, selectionTools } from "./selection.js";
 import { classesMatter } from "./classes.js";
 import { trashCard } from "./trash.js";
@@ -195,5 +197,5 @@ export function volumesPage(s) {
       text: searchText,
     }),
   );
-  return [list, trashCard(s)];
+  return [problemsOf(s, "volumes"), list, snapshotRulesCard(s), trashCard(s)];
 }

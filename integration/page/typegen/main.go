@@ -19,7 +19,7 @@ import (
 func main() {
 	d := declarations{}
 	for _, answer := range []any{report.LocalStatus{}, admin.LoadHistory{}, lowlevel.Top{}, lowlevel.Trend{},
-		api.Snapshot{}, api.GroupSnapshot{},
+		api.Snapshot{}, api.GroupSnapshot{}, api.SnapshotRule{},
 		api.DiskCandidates{}, api.Result{}, api.Host{}, api.BackupSchedule{}, api.BackupListing{},
 		api.Alerts{}, api.AlertsUpdate{}, api.AlertTest{},
 		api.EventList{}, api.BackupRepository{}, api.BackupRestore{}, api.Token{}, wire.SnapshotReply{}} {
