@@ -79,6 +79,10 @@ func (x Moves) foresee(ctx context.Context, c membership.Body) (*report.View, er
 		if !c.Undo {
 			err = mayLeave(w, c.Node)
 		}
+	case *membership.Handoff:
+		if !c.Rest {
+			err = refusal.New("", "a handoff to another node has no dry run")
+		}
 	case *membership.DiskEvacuate, *membership.VolumeMove, *membership.SetMoving, *membership.SetDraining,
 		*membership.GroupDelete, *membership.SetDelete, *membership.DiskRemove, *membership.Force,
 		*membership.DiskSetState, *membership.DiskForget, *membership.NodeKey, *membership.HostRemove,
