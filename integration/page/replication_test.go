@@ -1,6 +1,7 @@
 package page
 
 import (
+	"fmt"
 	"slices"
 	"testing"
 
@@ -32,7 +33,8 @@ func withReplication(s *report.LocalStatus) {
 	s.Groups = []api.Group{{ID: 1, Name: "vm", Health: "healthy", Volumes: []string{member.Name},
 		VolumeIDs: []uint64{uint64(member.ID)}, Replication: member.Replication}}
 	s.Problems = []report.Problem{{Key: "replication-2", What: "the replication lag of e7.2 is 2h5m",
-		Do: "watch its progress: clade replication status"}}
+		Do: "watch its progress: clade replication status; to end it: clade replication stop --group vm"},
+		{Key: "replication-3", What: "e7.3 is in a split brain", Do: "to discard it: clade replication resync e7.3"}}
 }
 
 func testReplicationStates(t *testing.T, b *browser) {
@@ -42,7 +44,13 @@ func testReplicationStates(t *testing.T, b *browser) {
 	b.shows(t, "#links td:nth-child(5)", "41s", "2h5m", "unknown")
 	b.shows(t, "#links td > span.bad:not(.badge)", "2h5m")
 	b.shows(t, "#peers td b", "dr", markup)
-	b.shows(t, "#problems .what", "the replication lag of e7.2 is 2h5m")
+	b.shows(t, "#problems .what", "the replication lag of e7.2 is 2h5m", "e7.3 is in a split brain")
+	for label, sent := range map[string]string{"Stop replication": "DELETE /v1/groups/vm/replication?dry_run",
+		"Resync": "POST /v1/volumes/id:3/replication/resync?dry_run"} {
+		b.begin(t, "#problems", label)
+		b.holds(t, fmt.Sprintf(`document.querySelector("#dialog-error").textContent.includes(%q)`, sent))
+		b.click(t, "#dialog .buttons .plain")
+	}
 	b.visit(t, "volumes/e7.2")
 	b.counts(t, "#problems .what", 1)
 	b.shows(t, "#replication .progress p", "full transfer: 150 of 600 GiB")

@@ -28,7 +28,7 @@ export function alertsPage(s) {
       "alert-targets",
       "Alert targets",
       [
-        action("Set webhook", () => setURL("webhook", "An ntfy topic, or a Slack-compatible receiver.")),
+        action("Set webhook", setWebhook),
         action("Set mail", () => setMail(alerts.mail)),
         action("Set heartbeat", () => setURL("heartbeat", "It is called regularly while the cluster serves.")),
         alerts.targets.length > 0 && action("Test", test, "primary"),
@@ -77,6 +77,8 @@ const setURL = (kind, hint) =>
     cli: () => clade("alert", "set", `--${kind}`, "URL"),
     run: (i) => change({ [kind]: i.url }),
   });
+
+export const setWebhook = () => setURL("webhook", "An ntfy topic, or a Slack-compatible receiver.");
 
 /** @param {api.AlertMail} [mail] */
 const setMail = (mail) =>
@@ -143,7 +145,7 @@ const mute = () =>
     run: (i) => change({ mute_seconds: Math.ceil(parseDuration(i.duration)) }),
   });
 
-const unmute = () =>
+export const unmute = () =>
   openDialog({
     title: "Send alerts again",
     verb: "Unmute",
@@ -151,7 +153,7 @@ const unmute = () =>
     run: () => change({ mute_seconds: 0 }),
   });
 
-const test = () =>
+export const test = () =>
   openDialog({
     title: "Send a test message to each target",
     verb: "Send",

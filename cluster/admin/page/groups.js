@@ -268,7 +268,7 @@ const deleteGroup = (g) =>
   });
 
 /** @param {api.Group} g */
-const snapshot = (g) =>
+export const snapshot = (g) =>
   openDialog({
     title: `Take a snapshot of group ${g.name}`,
     verb: "Take snapshot",
@@ -280,7 +280,7 @@ const snapshot = (g) =>
   });
 
 /** @param {api.Group} g */
-const schedule = (g) =>
+export const schedule = (g) =>
   openDialog({
     title: `Schedule snapshots of group ${g.name}`,
     verb: "Set schedule",

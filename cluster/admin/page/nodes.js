@@ -148,9 +148,20 @@ export const retire = (n) =>
     text: "Its data migrates to the other nodes. Then the node leaves the cluster permanently.",
     cli: () => clade("node", "retire", n.name),
     run: async (_, dry) => {
-      const result = await request("PUT", path("nodes", n.name, "retirement"), { query: { dry_run: dry } });
+      const result = await request("PUT", path("nodes", n.name, "retirement"), { query: { id: n.id, dry_run: dry } });
       return dry ? result : `Retiring ${n.name}`;
     },
+  });
+
+/** @param {ClusterNode} n */
+export const remove = (n) =>
+  openDialog({
+    title: `Remove ${n.name}`,
+    verb: "Remove",
+    dryRun: true,
+    confirm: n.name,
+    cli: () => clade("node", "remove", n.name),
+    run: (_, dry) => request("DELETE", path("nodes", n.name), { query: { id: n.id, dry_run: dry } }),
   });
 
 /** @param {ClusterNode} n */

@@ -150,7 +150,7 @@ export const resume = (p) =>
   });
 
 /** @param {Partial<api.Peer>} p */
-const remove = (p) =>
+export const remove = (p) =>
   openDialog({
     title: `Remove peer ${p.name}`,
     verb: "Remove",

@@ -1,12 +1,18 @@
 // Buttons for the commands that the advice of a problem names.
+import * as alerts from "./alerts.js";
 import { resume as resumeRepository } from "./backup_settings.js";
 import { acknowledge } from "./backups.js";
 import { migrateToClass, setDiskClass } from "./classes.js";
 import { flatten } from "./clones.js";
 import * as disk from "./disks.js";
+import * as group from "./groups.js";
 import * as node from "./nodes.js";
-import { resume as resumePeer } from "./peers.js";
+import { remove as removePeer, resume as resumePeer } from "./peers.js";
 import { changeDomain, setRack } from "./racks.js";
+import * as replication from "./replication.js";
+import { clear as clearReservation } from "./reservation.js";
+import { addShelf, closeByDefault } from "./settings.js";
+import { revoke } from "./tokens.js";
 import { purge } from "./trash.js";
 import * as volume from "./volume_actions.js";
 import { action } from "./widgets.js";
@@ -22,6 +28,9 @@ function remedyOf(s, line) {
   const has = (/** @type {string} */ flag) => line.includes(` --${flag}`);
   const d = noun === "disk" && s.disks.find((x) => String(x.id) === name);
   const v = ["volume", "snapshot"].includes(noun) && s.volumes.find((x) => [x.address, x.name].includes(name));
+  const g = s.groups?.find((x) => x.name === (line.match(/ --group (\S+)/)?.[1] ?? (noun === "group" && name)));
+  const linked =
+    noun === "replication" && s.volumes.find((x) => x.replication && (g ? x.group === g.name : x.address === name));
   const n = s.nodes.find((x) => line.split(" ").includes(x.name));
   const peer = s.peers?.find((x) => x.name === name);
   const series = noun === "backup" && s.volumes.flatMap((x) => x.backups ?? []).find((x) => x.id === name);
@@ -37,6 +46,7 @@ function remedyOf(s, line) {
     "disk set": d && [`Change the class of disk ${d.id}`, () => setDiskClass(s, d)],
     "node invite": !has("secret-file") && ["Add node", node.invite],
     "node retire": n && !has("undo") && [`Retire ${n.name}`, () => node.retire(n)],
+    "node remove": n && [`Remove ${n.name}`, () => node.remove(n)],
     "node set": n && has("rack") && [`Set the rack of ${n.name}`, () => setRack(s, n)],
     drain: n?.draining && has("undo") && !has("rack") && [`Undrain ${n.name}`, () => node.undrain(n)],
     "volume scrub": v && [`Scrub ${v.name}`, () => volume.scrub(v)],
@@ -53,6 +63,23 @@ function remedyOf(s, line) {
         ? [`Change the class of ${v.name}`, () => migrateToClass(s, v)]
         : has("layout") && [`Change the layout of ${v.name}`, () => volume.changeLayout(v)]),
     "snapshot schedule": v && [`Schedule snapshots of ${v.name}`, () => volume.schedule(v)],
+    "volume clear-reservation": v && [`Clear the reservation of ${v.name}`, () => clearReservation(v)],
+    "volume default-access": name === "nobody" && ["Close new volumes", closeByDefault],
+    "group snapshot": g && [`Take a snapshot of ${g.name}`, () => group.snapshot(g)],
+    "group schedule": g && [`Schedule snapshots of ${g.name}`, () => group.schedule(g)],
+    "shelf add": !name && ["Add a shelf", addShelf],
+    "alert set": has("webhook") && ["Set webhook", alerts.setWebhook],
+    "alert test": ["Test alerts", alerts.test],
+    "alert mute": name === "off" && ["Unmute", alerts.unmute],
+    "token revoke": name && [`Revoke token ${name}`, () => revoke({ name })],
+    "replication sync": linked && ["Sync now", () => replication.sync(linked)],
+    "replication set": linked && ["Replication settings", () => replication.settings(linked)],
+    "replication stop": linked && ["Stop replication", () => replication.stop(linked)],
+    "replication resync": linked && ["Resync", () => replication.resync(linked)],
+    "replication promote": linked &&
+      !has("schedule") &&
+      !has("at") && ["Promote", () => replication.promote(linked, has("force"))],
+    "peer remove": peer && [`Remove ${peer.name}`, () => removePeer(peer)],
     "peer resume": peer && [`Resume ${peer.name}`, () => resumePeer(peer)],
     "backup acknowledge": series && ["Acknowledge", () => acknowledge(series)],
     "backup repository": name === "resume" && ["Resume backups", () => resumeRepository({ name: line.split(" ")[3] })],

@@ -197,7 +197,7 @@ function start(s, v) {
  * The replica alone decides what it keeps.
  * @param {Volume} v
  */
-const settings = (v) =>
+export const settings = (v) =>
   openDialog({
     title: `Replication of ${title(v)}`,
     verb: "Save",
@@ -212,7 +212,7 @@ const settings = (v) =>
   });
 
 /** @param {Volume} v */
-const sync = (v) =>
+export const sync = (v) =>
   openDialog({
     title: `Sync ${title(v)}`,
     verb: "Sync",
@@ -233,19 +233,34 @@ const demote = (v) =>
     run: (_, dry) => request("POST", link(v, "demote"), { query: { dry_run: dry } }),
   });
 
-/** @param {Volume} v */
-const promote = (v) =>
+/** @param {Volume} v @param {boolean} [force] */
+export const promote = (v, force) =>
   openDialog({
     title: `Promote ${title(v)}`,
     verb: "Promote",
     dryRun: true,
-    text: "This completes a planned switchover, after the final recovery point has arrived.",
-    cli: () => clade("replication", "promote", words(v)),
-    run: (_, dry) => request("POST", link(v, "promote"), { query: { dry_run: dry } }),
+    confirm: force ? (alone(v) ? nameOf(v) : v.group) : undefined,
+    text: force
+      ? "This is a failover: writes that have not arrived from the primary are missing."
+      : "This completes a planned switchover, after the final recovery point has arrived.",
+    cli: () => clade("replication", "promote", words(v), force && "--force"),
+    run: (_, dry) => request("POST", link(v, "promote"), { query: { force, dry_run: dry } }),
   });
 
 /** @param {Volume} v */
-const stop = (v) =>
+export const resync = (v) =>
+  openDialog({
+    title: `Resync ${title(v)}`,
+    verb: "Resync",
+    dryRun: true,
+    confirm: alone(v) ? nameOf(v) : v.group,
+    force: "Resync although it is in use",
+    cli: (i) => clade("replication", "resync", words(v), i.force && "--force"),
+    run: (i, dry) => request("POST", link(v, "resync"), { query: { force: i.force, dry_run: dry } }),
+  });
+
+/** @param {Volume} v */
+export const stop = (v) =>
   openDialog({
     title: `Stop replicating ${title(v)}`,
     verb: "Stop replication",

@@ -27,7 +27,7 @@ export function reservationCard(v) {
 }
 
 /** @param {Volume} v */
-const clear = (v) =>
+export const clear = (v) =>
   openDialog({
     title: `Clear the reservation of ${nameOf(v)}`,
     verb: "Clear",

@@ -69,8 +69,8 @@ const create = (s) =>
     },
   });
 
-/** @param {api.Token} t */
-const revoke = (t) =>
+/** @param {{name: string}} t */
+export const revoke = (t) =>
   openDialog({
     title: `Revoke token ${t.name}`,
     verb: "Revoke",
