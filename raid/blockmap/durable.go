@@ -19,7 +19,7 @@ import (
 //     (DURABLE_MIRROR). The copies are not allocated yet, so a takeover simply forgets them.
 //     The repair of lost rows must not take them for unused blocks (DURABLE_HELD).
 //   - The old blocks of a move are not reused until the new entries are durable (DURABLE_SOURCE).
-//     The head has the range of their pages, all of which a new owner avoids (DURABLE_TAKEOVER).
+//     A new owner avoids them too: see retired.go.
 
 // notYet is the time at which an uncommitted change becomes durable.
 const notYet = math.MaxInt64
@@ -101,26 +101,11 @@ type moveQueue struct {
 	mirrors map[uint64]uint64       // the new location of each tree block among them
 	retired []retiredBlocks
 
-	inherited bool // the previous owner's retired blocks are known
-}
-
-// retiredBlocks are free blocks that a move has left.
-type retiredBlocks struct {
-	places    []uint64 // nil: the previous owner has retired them
-	pages     pageRange
-	durableNs int64 // of the change that has freed them
-}
-
-// pageRange is the pages from one up to, but without, another. The zero value is empty.
-type pageRange struct{ from, to uint32 }
-
-func (r pageRange) contains(page int) bool { return int(r.from) <= page && page < int(r.to) }
-
-func (r pageRange) union(other pageRange) pageRange {
-	if r.to == 0 {
-		return other
-	}
-	return pageRange{min(r.from, other.from), max(r.to, other.to)}
+	inherited bool            // the head has said what the previous owner has retired
+	lastList  uint64          // the place of the newest list of retired blocks
+	unread    uint32          // lists of the previous owner that have yet to be read
+	read      []retiredBlocks // its other lists, oldest first
+	nextList  uint64          // the place of the newest unread list
 }
 
 // waits reports whether blocks are held for moves.
@@ -200,12 +185,16 @@ func (s *Sweep) link() error {
 	if err == nil {
 		_, err = m.loader.pin(bitmaps)
 	}
+	if err == nil {
+		err = s.findListPlace()
+	}
 	if errors.Is(err, errWait) {
 		return err
 	}
 	s.dequeue(1)
 	relinked := s.relinked(p.depth, list, &above)
-	atomic := 1+len(bitmaps)+len(relinked)+len(m.space.bitmapsOf(sources(list))) <= s.commitLimit(p.depth)
+	// The commit also has the head, and a list of retired blocks.
+	atomic := 2+len(bitmaps)+len(relinked)+len(m.space.bitmapsOf(sources(list))) <= s.commitLimit(p.depth)
 	switch {
 	case err != nil:
 		return err
@@ -235,51 +224,6 @@ func (s *Sweep) dequeue(n int) {
 		}
 	}
 	q.copied = slices.Delete(q.copied, 0, n)
-}
-
-// retire frees the old blocks of a move.
-func (s *Sweep) retire(list []relocation) {
-	m := s.m
-	m.alloc.releaseSources(list)
-	if m.cfg.DurableNs > 0 {
-		x := retiredBlocks{places: sources(list), durableNs: notYet}
-		for _, place := range x.places {
-			page, _, _ := m.space.page(place)
-			m.space.held[place], x.pages = true, x.pages.union(pageRange{uint32(page), uint32(page + 1)})
-		}
-		s.queue.retired = append(s.queue.retired, x)
-		s.noteRetired()
-	}
-}
-
-// noteRetired updates the head. The first time, it takes over what the previous owner has retired.
-func (s *Sweep) noteRetired() {
-	m, q := s.m, &s.queue
-	h := &m.head.mend
-	if !q.inherited && h.retired.to > 0 && m.cfg.DurableNs > 0 {
-		m.space.avoided = h.retired
-		q.retired = append(q.retired, retiredBlocks{pages: h.retired, durableNs: m.now + m.cfg.DurableNs})
-	}
-	q.inherited, h.retired = true, pageRange{}
-	for _, x := range q.retired {
-		h.retired = h.retired.union(x.pages)
-	}
-}
-
-// expireRetired makes old blocks available whose time has come.
-func (s *Sweep) expireRetired() {
-	q, r := &s.queue, &s.m.space
-	for len(q.retired) > 0 && s.m.now >= q.retired[0].durableNs {
-		for _, place := range q.retired[0].places {
-			r.unhold(place)
-		}
-		if q.retired[0].places == nil {
-			r.avoided = pageRange{}
-			r.reconsider()
-		}
-		q.retired = q.retired[1:]
-		s.noteRetired()
-	}
 }
 
 func (r *freeSpace) unhold(place uint64) {

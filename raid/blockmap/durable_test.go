@@ -258,27 +258,4 @@ func init() {
 		s.salvage(map[uint64][]byte{copied: filled(9)})
 		return s.holds(0, 0, 1)
 	}
-	stories["DURABLE_TAKEOVER"] = func(t testing.TB) string {
-		s := newSpilt(t)
-		s.m.cfg.DurableNs = cacheNs
-		s.resumeShrinking()
-		for ; s.m.Snapshots.Sweep.Status().Moved == 0; s.nowNs++ {
-			s.vacateStep()
-		}
-		s.restart() // without the confinement
-		s.run((*Keeper).List)
-		allocates := func(l uint64) bool {
-			s.m.head.next = cursorAt(s.m.space.parts[1].page, 0)
-			s.mustWrite(l, filled(2))
-			return s.placeOf(l) >= s.m.cfg.Parts[0]
-		}
-		if allocates(1) {
-			return "a new owner reuses a block that a move has just left"
-		}
-		s.nowNs += cacheNs
-		if s.settle(); !allocates(2) {
-			return "a new owner avoids free blocks permanently"
-		}
-		return ""
-	}
 }

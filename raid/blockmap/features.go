@@ -18,6 +18,7 @@ const (
 	atReplication = 512
 	atMove        = 1024
 	atSealedFrom  = 3064
+	atFrozen      = 3068
 	atSweep       = 3072 // from here on, the head holds only hints, which need no feature
 )
 

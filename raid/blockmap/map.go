@@ -52,6 +52,7 @@ type Map struct {
 	loader  loader
 	head    head
 	known   bool // the head has been read
+	lost    bool // the last attempt to read it has failed
 	space   freeSpace
 	alloc   allocator
 	placer  placer
@@ -248,14 +249,16 @@ func (m *Map) loadHead() bool {
 	}
 	b := m.loader.block(m.cfg.Home)
 	if b == nil {
+		m.lost = m.lost || m.loader.unreadable()
 		return false
 	}
-	if m.head.decode(b.data, &m.cfg) != nil { // its contents are lost
+	if m.lost = m.head.decode(b.data, &m.cfg) != nil; m.lost {
 		m.loader.lost[m.cfg.Home], m.loader.lack = true, m.cfg.Home+1
 		m.cache.clear()
 		return false
 	}
 	m.known = true
+	m.Snapshots.Sweep.noteRetired()
 	m.revokeInherited()
 	m.startSealing()
 	return true

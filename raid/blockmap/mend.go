@@ -28,13 +28,15 @@ const (
 	lostGenerationsMax = 64      // that may have begun after the head was written
 )
 
-// mendHead is what the head stores for salvages. Only sealedFrom is a feature: see features.go.
+// mendHead is what the head stores for salvages. Only sealedFrom and frozen are a feature
+// (features.go), so an earlier release refuses a frozen map, whose blocks it would free
+// (MEND_FEATURE).
 type mendHead struct {
-	salvages   uint32    // Config.Salvages when the map was last mended
-	sealedFrom uint32    // the first generation whose tree blocks have seals; 0: none has
-	frozen     uint32    // blocks of this and older generations are frozen; 0: none is
-	forgotten  uint32    // a tree of up to this generation may have been freed in the last seconds
-	retired    pageRange // has the blocks that moves have freed in the last seconds
+	salvages   uint32 // Config.Salvages when the map was last mended
+	sealedFrom uint32 // the first generation whose tree blocks have seals; 0: none has
+	frozen     uint32 // blocks of this and older generations are frozen; 0: none is
+	forgotten  uint32 // a tree of up to this generation may have been freed in the last seconds
+	retired    retiredHead
 
 	lost     uint64 // logical blocks of the live tree that are lost
 	lostEnd  uint64 // an inner entry that is lost covers only the logical blocks below this
@@ -49,18 +51,21 @@ func (h *mendHead) encode(b []byte) {
 	le.PutUint64(b[atLost:], h.lost)
 	b[atLost+8], b[atLost+9] = byteOf(h.everLost), byteOf(h.recounts)
 	le.PutUint64(b[atLost+16:], h.lostEnd)
-	le.PutUint32(b[atLost+24:], h.frozen)
+	le.PutUint32(b[atFrozen:], h.frozen)
 	le.PutUint32(b[atLost+28:], h.forgotten)
-	le.PutUint32(b[atLost+32:], h.retired.from)
-	le.PutUint32(b[atLost+36:], h.retired.to)
+	le.PutUint32(b[atLost+32:], h.retired.pages.from)
+	le.PutUint32(b[atLost+36:], h.retired.pages.to)
+	le.PutUint32(b[atLost+24:], h.retired.lists)
+	le.PutUint64(b[atLost+40:], h.retired.lastList)
 }
 
 func (h *mendHead) decode(b []byte) {
 	le := binary.LittleEndian
 	*h = mendHead{salvages: le.Uint32(b[atMended:]), sealedFrom: le.Uint32(b[atSealedFrom:]),
 		lost: le.Uint64(b[atLost:]), everLost: b[atLost+8] == 1, recounts: b[atLost+9] == 1,
-		lostEnd: le.Uint64(b[atLost+16:]), frozen: le.Uint32(b[atLost+24:]), forgotten: le.Uint32(b[atLost+28:]),
-		retired: pageRange{le.Uint32(b[atLost+32:]), le.Uint32(b[atLost+36:])}}
+		lostEnd: le.Uint64(b[atLost+16:]), frozen: le.Uint32(b[atFrozen:]), forgotten: le.Uint32(b[atLost+28:]),
+		retired: retiredHead{pages: pageRange{le.Uint32(b[atLost+32:]), le.Uint32(b[atLost+36:])},
+			lists: le.Uint32(b[atLost+24:]), lastList: le.Uint64(b[atLost+40:])}}
 }
 
 // setLiveTree makes another tree the live one. A mend then counts its lost blocks, and looks for
@@ -190,6 +195,7 @@ func (m *Map) endMend() {
 	}
 	h.lost, h.everLost, h.recounts = w.lost, h.everLost || w.lost > 0 || w.marked, false
 	*w = mender{}
+	m.revokeInherited()
 	m.startSealing()
 }
 

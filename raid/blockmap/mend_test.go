@@ -275,6 +275,20 @@ var mendStories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
+	// A clone and its parent are salvaged. The clone's head has lost the end of a copy.
+	"MEND_FIRST": func(t testing.TB) string {
+		c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
+		c.create("a")
+		c.begin([16]byte{9}, [16]byte{})
+		older := c.versions(c.m.cfg.Home)
+		c.end([16]byte{9}, "b")
+		c.m.cfg.Origin.Salvages++
+		c.salvage(older)
+		if list := c.run((*Keeper).List).Snapshots; len(list) != 1 {
+			return fmt.Sprintf("the snapshots are %+v", list)
+		}
+		return ""
+	},
 	// An earlier release has deleted snapshot a without waiting, and the head and the table have
 	// lost that. Its block has become another one of the live volume. Then a is deleted again.
 	"MEND_FREEZE": func(t testing.TB) string {
@@ -292,6 +306,19 @@ var mendStories = map[string]func(t testing.TB) string{
 		s.freeSnapshots(a)
 		s.reuse()
 		return s.holds(0, 1, 3)
+	},
+	// The cluster is being upgraded, and a node with an earlier release may own the volume next.
+	"MEND_FEATURE": func(t testing.TB) string {
+		s := newVolumeWithA(t)
+		refused := func() bool { return featuresUsed(s.owner.disk[thin.Home]) != 0 }
+		s.salvage(nil)
+		if s.run((*Keeper).List); !refused() {
+			return "an earlier release would free frozen blocks"
+		}
+		if s.freeSnapshots(1); refused() {
+			return "an earlier release refuses a map that has thawed"
+		}
+		return ""
 	},
 	// The table has lost b, which holds a block of the live volume and of a rollback's snapshot.
 	"MEND_THAW": func(t testing.TB) string {

@@ -346,6 +346,9 @@ func (s *Sweep) resume() error {
 		if err := m.alloc.prepareRelease(record.blocks); err != nil {
 			return err
 		}
+		if err := s.findListPlace(); err != nil {
+			return err
+		}
 	}
 	m.change.begin()
 	m.relink(referrers, record.blocks)

@@ -273,9 +273,7 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	m.pump()
 	m.sendCombined() // a move must know which blocks have been overwritten
 	m.Snapshots.work()
-	if s := &m.Snapshots.Sweep; m.known && !s.queue.inherited { // no bitmap has been read yet
-		s.noteRetired()
-	}
+	m.Snapshots.Sweep.readLists()
 	m.ops.combined.unsent = false
 	m.cache.trim()
 	clear(m.loader.lost) // each block is tried again when it is needed again

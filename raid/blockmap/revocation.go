@@ -55,9 +55,10 @@ func (m *Map) SetOriginSalvages(n uint32) {
 }
 
 // revokeInherited records the salvage of an ancestor. The next change stores that, at the latest
-// the next snapshot. Until then, every owner repeats it.
+// the next snapshot. Until then, every owner repeats it. A mend comes first, because it needs the
+// stored generation to tell which snapshots are newer than the head (MEND_FIRST).
 func (m *Map) revokeInherited() {
-	if h := &m.head; m.known && h.revoked.origin != m.cfg.Origin.Salvages {
+	if h := &m.head; m.known && !m.needsMend() && h.revoked.origin != m.cfg.Origin.Salvages {
 		h.revoked.origin, m.Clone.windows = m.cfg.Origin.Salvages, nil
 		h.revokeSnapshots()
 	}

@@ -506,7 +506,7 @@ type Space struct {
 	Full  bool   // the last write that needed space found none; it was dropped, and the host resends it
 	Lost  uint64 // how often blocks were leaked because parts of the map were unreadable
 
-	Unreadable uint64 // logical blocks of the live volume whose location a salvage has lost
+	Unreadable uint64 // logical blocks of the live volume whose location is lost; all without the head
 
 	// Borrowed says that the pool may have grown for work that leaves no data behind: for
 	// defragmenting, or for a copy or flatten that was discarded.
@@ -515,8 +515,12 @@ type Space struct {
 
 // Space returns the volume's capacity and free space.
 func (m *Map) Space() Space {
-	return Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
+	s := Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
 		Full: m.full, Lost: m.head.missed, Unreadable: m.head.mend.lost, Borrowed: m.head.sweep.Borrowed}
+	if m.lost {
+		s.Unreadable = m.cfg.Blocks
+	}
+	return s
 }
 
 // KeepBorrowed clears Space.Borrowed, because the volume now needs all of its space. The next

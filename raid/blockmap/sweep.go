@@ -169,6 +169,7 @@ func (s *Sweep) commit(r Result) {
 func (s *Sweep) forget() {
 	s.borrows = false
 	s.dequeue(len(s.queue.copied))
+	s.distrustLists()
 	s.pending = nil
 	s.m.space.vacate.emptyPages = 0
 }
