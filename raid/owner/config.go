@@ -39,6 +39,9 @@ type Config struct {
 	HistKept      int   // ranges of the history of epochs before it is trimmed; default 16
 	// First hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min.
 	RejoinBaseNs int64
+	// How long a cutover waits for its copy (cutover.go). The default of 6 s exceeds the 5 s that a
+	// cache may lose, plus the time until the next step of the in-sync list.
+	SettleNs     int64
 	AheadAfter   int // bytes read sequentially before reading ahead begins; default 32 KiB
 	LongBytes    int // reads of this length may bypass the cache; default 64 KiB
 	ResyncWindow int // regions in flight for a disk, unless Scheduler decides; default 16
@@ -96,5 +99,6 @@ func (c Config) withDefaults() Config {
 	def(&c.ReadTimeoutNs, 300*ms)
 	def(&c.CommitIdleNs, 20*ms)
 	def(&c.RejoinBaseNs, 200*ms)
+	def(&c.SettleNs, 6*second)
 	return c
 }

@@ -7,9 +7,6 @@ import "clade/raid"
 // no longer take it, unless the volume could do without it. Raft records which in-sync list first
 // followed the copy, so that a salvage can tell which disks still have it.
 
-// settleNs exceeds the 5 s that a cache may lose, plus the time until the next step of the list.
-const settleNs = 6 * second
-
 // settling is the wait between the last copy of a migration and its report to Raft.
 type settling struct {
 	filled  raid.Watermark // see raid.Member
@@ -30,7 +27,7 @@ func (o *Owner) copiedCommand(n uint32) (c raid.VolumeCommand, ok bool) {
 	}
 	if s.untilNs == 0 {
 		o.lists.noteChange()
-		s.filled, s.untilNs = raid.Watermark{Epoch: o.epoch, Steps: o.lists.current.Steps() + 1}, o.now+settleNs
+		s.filled, s.untilNs = raid.Watermark{Epoch: o.epoch, Steps: o.lists.current.Steps() + 1}, o.now+o.cfg.SettleNs
 		s.waits = o.needsSources()
 	}
 	if s.waits && o.now < s.untilNs && !o.degraded() {
