@@ -147,7 +147,7 @@ func (s *site) hypervisors(page manual.Text) (_, _ *hypervisor) {
 	}
 	token := s.clade("token create hosts --role admin")
 	disk := regexp.MustCompile(`(?s)<disk .*</disk>`).FindString(page.String())
-	setup := "systemctl start basic.target networking libvirtd-tcp.socket\n"
+	setup := "modprobe virtio_net; systemctl start basic.target networking libvirtd-tcp.socket\n"
 	setup += page.Section("libvirt").Script("libvirt-hook") + fmt.Sprintf(`
 		echo %s > /etc/clade.token
 		sed -i 's/^#export/export/; s|CLADE_API=.*|CLADE_API=%s|' /etc/libvirt/hooks/qemu.d/clade
