@@ -276,6 +276,7 @@ func (c *BackupSchedule) Subjects(s *State) (subjects []Subject) {
 	for _, v := range s.Volumes {
 		switch g := s.Groups.Of(v.ID()); {
 		case !v.SelectedBy(c.Label):
+		case v.Labels[LabelSnapshotView] != "" && s.Has(CapSnapshotRules):
 		case g != nil:
 			subjects = append(subjects, Subject{Group: g.ID})
 		default:

@@ -17,8 +17,12 @@ const (
 	MaxLabelValueBytes = 253
 )
 
-// Labels are what a program records about a volume, such as its Kubernetes claim. The cluster does
-// not interpret them. A command replaces the map and never modifies it.
+// LabelSnapshotView marks a temporary clone through which a host reads a snapshot. Backup schedules
+// skip it. The cluster interprets no other label.
+const LabelSnapshotView = "clade-snapshot-view"
+
+// Labels are what a program records about a volume, such as its Kubernetes claim.
+// A command replaces the map and never modifies it.
 type Labels map[string]string
 
 // Valid returns an error if there are too many labels, or one is malformed.

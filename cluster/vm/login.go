@@ -36,16 +36,27 @@ func (h *Host) Register(ctx context.Context) (name string, err error) {
 	return h.Name, err
 }
 
-// Registered returns the name under which the cluster knows this host's NQN, or "".
-func (h *Host) Registered(ctx context.Context) (name string, err error) {
+// NQN returns this host's NQN.
+func (h *Host) NQN(ctx context.Context) (string, error) {
 	login, err := h.login(ctx, false)
+	return login.NQN, err
+}
+
+// Registered returns the name under which the cluster knows this host's NQN, or "".
+func (h *Host) Registered(ctx context.Context) (string, error) {
+	nqn, err := h.NQN(ctx)
 	if err != nil {
 		return "", err
 	}
+	return h.NameOf(ctx, nqn)
+}
+
+// NameOf returns the name of the host with an NQN, or "".
+func (h *Host) NameOf(ctx context.Context, nqn string) (name string, err error) {
 	err = h.Current(ctx, func(node *client.Client) error {
 		hosts, err := node.Hosts(ctx)
 		for _, known := range hosts {
-			if known.NQN == login.NQN {
+			if known.NQN == nqn {
 				name = known.Name
 			}
 		}

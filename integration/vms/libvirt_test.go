@@ -3,11 +3,13 @@
 package vms
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -47,7 +49,22 @@ func domain(disks ...string) string {
 }
 
 func (h *host) hookWithin(ctx context.Context, guest, operation string, disks ...string) error {
-	return libvirt.Run(ctx, h.vm(), h.connectAPI, guest, operation, "begin", strings.NewReader(domain(disks...)))
+	_, err := h.runHook(ctx, domain(disks...), guest, operation, "begin")
+	return err
+}
+
+// runHook returns the guest's XML as libvirt would have it afterwards.
+func (h *host) runHook(ctx context.Context, text, guest, operation, argument string) (string, error) {
+	var out strings.Builder
+	hook := libvirt.Hook{Host: h.vm(), In: strings.NewReader(text), Out: &out, Connect: h.connectAPI}
+	hook.StartVirsh = func(args ...string) {
+		option := func(name string) string { return args[slices.Index(args, name)+1] }
+		begin := fmt.Sprintf("<%s:host xmlns:%[1]s=%q", option("--key"), option("--uri"))
+		element := strings.NewReplacer("<host", begin, "</", "</"+option("--key")+":").Replace(option("--set"))
+		text = strings.Replace(text, "<devices>", "<metadata>"+element+"</metadata><devices>", 1)
+	}
+	err := hook.Run(ctx, guest, operation, argument)
+	return cmp.Or(out.String(), text), err
 }
 
 func (h *host) hook(guest, operation string, disks ...string) error {
@@ -55,7 +72,8 @@ func (h *host) hook(guest, operation string, disks ...string) error {
 }
 
 func (h *host) hotplug(guest, operation, volume string) error {
-	return libvirt.Run(h.t.Context(), h.vm(), h.connectAPI, guest, operation, volume, nil)
+	_, err := h.runHook(h.t.Context(), "", guest, operation, volume)
+	return err
 }
 
 func TestTheLockFollowsTheGuest(t *testing.T) {
@@ -94,6 +112,37 @@ func TestTheLockFollowsTheGuest(t *testing.T) {
 	check(t, h1.hook("web", "prepare", disks...))
 	check(t, h1.hook("web", "release", disks...))
 	expect(t, "what is left", fmt.Sprint(s.volume("root").Hosts, h1.Leftovers(), h2.Leftovers()), "[] [] []")
+}
+
+func TestAFencedGuestCannotMigrate(t *testing.T) {
+	s, h1, h2 := newLibvirt(t, "root")
+	h3 := s.newHost("h3")
+	start := func(h *host, text string, operations ...string) (_ string, err error) {
+		for _, operation := range append(operations, "prepare", "started") {
+			if text, err = h.runHook(t.Context(), text, "web", operation, "begin"); err != nil {
+				return "", errors.Join(err, h.hook("web", "release"))
+			}
+		}
+		return text, nil
+	}
+	onH1, err := start(h1, domain("root"))
+	check(t, err)
+	onH2, err := start(h2, onH1, "migrate")
+	check(t, errors.Join(err, h1.hook("web", "release")))
+
+	check(t, s.Detach(t.Context(), "root", "h2", api.DetachOptions{}))
+	_, err = start(h3, onH2, "migrate")
+	expectError(t, err, "has been fenced")
+	onH1, err = start(h1, domain("root"))
+	check(t, err)
+	_, err = start(h3, onH2, "migrate")
+	expectError(t, err, "has been fenced")
+	expect(t, "the hosts", s.volume("root").Hosts, "[h1]")
+
+	onH3, err := start(h3, onH1, "migrate")
+	check(t, errors.Join(err, h1.hook("web", "release"), h2.hook("web", "release")))
+	_, err = start(h2, onH3, "migrate")
+	check(t, err)
 }
 
 func TestOnlyALiveMigrationSharesTheLock(t *testing.T) {
@@ -243,13 +292,16 @@ func TestHotPlug(t *testing.T) {
 }
 
 func TestOtherGuestsAndHooksNeedNoCluster(t *testing.T) {
-	h := vm.Host{Root: t.TempDir()}
-	connect := func() (*client.Client, error) { return nil, errors.New("no cluster") }
+	run := func(operation, text string) error {
+		hook := libvirt.Hook{Host: vm.Host{Root: t.TempDir()}, In: strings.NewReader(text),
+			Connect: func() (*client.Client, error) { return nil, errors.New("no cluster") }}
+		return hook.Run(t.Context(), "web", operation, "begin")
+	}
 	for operation, text := range map[string]string{"migrate": domain(), "prepare": domain("pve/vm/vm-1-disk-0"),
 		"release": domain("root"), "reconnect": "no XML", "started": domain("root")} {
-		check(t, libvirt.Run(t.Context(), h, connect, "web", operation, "begin", strings.NewReader(text)))
+		check(t, run(operation, text))
 	}
-	overlay := strings.NewReader(`<domain><devices><disk><source file='/srv/overlay'/>
-		<backingStore><source dev='/dev/clade/root'/></backingStore></disk></devices></domain>`)
-	expectError(t, libvirt.Run(t.Context(), h, connect, "web", "prepare", "begin", overlay), "no cluster")
+	overlay := `<domain><devices><disk><source file='/srv/overlay'/>
+		<backingStore><source dev='/dev/clade/root'/></backingStore></disk></devices></domain>`
+	expectError(t, run("prepare", overlay), "no cluster")
 }

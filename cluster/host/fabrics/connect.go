@@ -69,7 +69,8 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 // Predecessor returns the subsystem of an earlier attachment of the volume, or nil. While that is
 // connected, Linux ignores the new namespace, because both have the same NGUID.
 func (v *Volume) Predecessor() *Subsystem {
-	for _, s := range List() {
+	volume := target.VolumeOf(v.NQN) // other IDs have other NGUIDs, and reading their paths takes long
+	for _, s := range list(systemRoot, func(nqn string) bool { return target.VolumeOf(nqn) == volume }) {
 		// An ended subsystem may have lost its namespace, and with it the NGUID.
 		sameVolume := s.NGUID == v.NGUID || target.SameVolumeAndHost(s.NQN, v.NQN)
 		if sameVolume && s.NQN != v.NQN {

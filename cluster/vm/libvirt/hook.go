@@ -2,9 +2,10 @@
 
 // Package libvirt is the QEMU hook for guests whose disks are named /dev/clade/VOLUME. A disk's
 // attachment is its lock: only the host that runs the guest is attached, and during a live
-// migration also the destination. The hook never calls libvirt, which would deadlock.
+// migration also the destination. The hook never waits for libvirt, which would deadlock.
 //
-// Start with Run in hook.go. migration.go tells a live migration from a second start.
+// Start with Hook.Run in hook.go. migration.go tells a live migration from a second start, and
+// source.go checks that it comes from a host with the lock.
 package libvirt
 
 import (
@@ -24,27 +25,36 @@ import (
 // releaseMax outlasts a node's restart, but does not delay a shutdown for long.
 const releaseMax = 20 * time.Second
 
+// Hook is one call by libvirt.
+type Hook struct {
+	vm.Host
+
+	In  io.Reader // the guest's XML
+	Out io.Writer // the XML that a migration is to use instead, if any
+
+	Connect    func() (*client.Client, error) // called only for a guest with volumes
+	StartVirsh func(args ...string)           // does not wait for the command
+}
+
 type guest struct {
-	*vm.Host
-	name    string
-	connect func() (*client.Client, error) // called only for a guest with volumes
+	*Hook
+	name string
 }
 
 // Run executes a hook. argument is the hook's phase, or the volume of a plug or an unplug, which
 // operators run because libvirt has no hook for hot-plugging. Other operations always succeed:
 // libvirt kills a running guest if its reconnect hook fails.
-func Run(ctx context.Context, h vm.Host, connect func() (*client.Client, error),
-	name, operation, argument string, domain io.Reader) error {
-	g := guest{&h, name, connect}
+func (h *Hook) Run(ctx context.Context, name, operation, argument string) error {
+	g := guest{h, name}
 	switch operation {
 	case "migrate":
-		return g.noteArrival(domain)
+		return g.noteArrival(ctx)
 	case "prepare":
-		return g.prepare(ctx, domain)
+		return g.prepare(ctx)
 	case "restore": // its QEMU would look like the destination of a migration
 		return g.forgetArrival()
 	case "started":
-		return g.confirmArrival()
+		return g.started(ctx)
 	case "release":
 		return errors.Join(g.forgetArrival(), g.release(ctx, ""))
 	case "plug":
@@ -57,16 +67,16 @@ func Run(ctx context.Context, h vm.Host, connect func() (*client.Client, error),
 
 func (g guest) user() string { return "guest " + g.name }
 
-func (g guest) prepare(ctx context.Context, domain io.Reader) error {
-	disks, err := readDisks(domain)
+func (g guest) prepare(ctx context.Context) error {
+	disks, err := readDisks(g.In)
 	if len(disks) == 0 {
 		return err
 	}
-	arriving, err := g.arrives()
+	migration, err := g.arrives()
 	if err != nil {
 		return err
 	}
-	if err = g.acquire(ctx, disks, arriving); err != nil {
+	if err = g.acquire(ctx, disks, migration); err != nil {
 		_ = g.release(ctx, "") // libvirt's release hook tries again, and reports a failure
 	}
 	return err
@@ -77,15 +87,20 @@ func (g guest) plug(ctx context.Context, volume string) error {
 	if err != nil {
 		return err
 	}
-	err = g.acquire(ctx, []disk{{volume: volume}}, false)
-	if err != nil && !slices.ContainsFunc(claims, g.holds(volume)) {
+	err = g.acquire(ctx, []disk{{volume: volume}}, nil)
+	if err == nil {
+		g.recordHost(ctx)
+		return nil
+	}
+	if !slices.ContainsFunc(claims, g.holds(volume)) {
 		return errors.Join(err, g.release(ctx, volume))
 	}
 	return err
 }
 
-func (g guest) acquire(ctx context.Context, disks []disk, arriving bool) (err error) {
-	if g.Cluster, err = g.connect(); err != nil {
+func (g guest) acquire(ctx context.Context, disks []disk, migration *arrival) (err error) {
+	arriving := migration != nil
+	if g.Cluster, err = g.Connect(); err != nil {
 		return err
 	}
 	return vm.Retry(ctx, g.Patience, func() error {
@@ -94,6 +109,9 @@ func (g guest) acquire(ctx context.Context, disks []disk, arriving bool) (err er
 			return err
 		}
 		volumes, err := g.lookUp(ctx, self, disks, arriving)
+		if err == nil && arriving {
+			err = g.checkSource(ctx, migration.sourceNQN, volumes)
+		}
 		if err != nil {
 			return err
 		}
@@ -157,7 +175,7 @@ func (g guest) release(ctx context.Context, volume string) error {
 	if !slices.ContainsFunc(claims, g.holds(volume)) {
 		return err
 	}
-	if g.Cluster, err = g.connect(); err != nil {
+	if g.Cluster, err = g.Connect(); err != nil {
 		return err
 	}
 	err = vm.Retry(ctx, min(releaseMax, g.Patience), func() error { return g.ReleaseAll(ctx, g.holds(volume)) })

@@ -3,6 +3,7 @@
 package libvirt
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"io"
@@ -33,38 +34,54 @@ func (g guest) arrivalFile() string { return g.Path(vm.RunDir, url.PathEscape(g.
 // unconfirmedFile exists from the prepare hook of a migration until its started hook.
 func (g guest) unconfirmedFile() string { return g.arrivalFile() + "-unconfirmed" }
 
-func (g guest) noteArrival(domain io.Reader) error {
-	disks, err := readDisks(domain)
+// arrival is a live migration to this host.
+type arrival struct{ sourceNQN string }
+
+func (g guest) noteArrival(ctx context.Context) error {
+	domain, err := io.ReadAll(g.In)
+	if err != nil {
+		return err
+	}
+	disks, err := readDisks(bytes.NewReader(domain))
 	if len(disks) == 0 {
 		return err
 	}
-	return errors.Join(os.MkdirAll(g.Path(vm.RunDir), 0o700), os.WriteFile(g.arrivalFile(), []byte("\n"), 0o600))
+	source, err := g.takeOverMetadata(ctx, domain)
+	if err != nil {
+		return err
+	}
+	return errors.Join(os.MkdirAll(g.Path(vm.RunDir), 0o700), os.WriteFile(g.arrivalFile(), []byte(source+"\n"), 0o600))
 }
 
 func (g guest) forgetArrival() error {
 	return errors.Join(vm.RemoveFile(g.arrivalFile()), vm.RemoveFile(g.unconfirmedFile()))
 }
 
-// arrives reports whether this start is the destination of a live migration. 'virsh migrate
+// arrives returns nil unless this start is the destination of a live migration. 'virsh migrate
 // --offline' also calls the migrate hook, but then only stores the guest's definition.
-func (g guest) arrives() (bool, error) {
+func (g guest) arrives() (*arrival, error) {
 	note, err := os.Stat(g.arrivalFile())
 	if err != nil {
-		return false, g.forgetArrival()
+		return nil, g.forgetArrival()
 	}
 	definition, err := os.Stat(g.Path(definitionsDir, g.name+".xml"))
 	offline := err == nil && !definition.ModTime().Before(note.ModTime())
 	if offline || time.Since(note.ModTime()) >= arrivalMax {
-		return false, g.forgetArrival()
+		return nil, g.forgetArrival()
 	}
-	return true, os.Rename(g.arrivalFile(), g.unconfirmedFile())
+	source, err := os.ReadFile(g.arrivalFile())
+	if err != nil {
+		return nil, err
+	}
+	return &arrival{strings.TrimSpace(string(source))}, os.Rename(g.arrivalFile(), g.unconfirmedFile())
 }
 
-// confirmArrival makes libvirt kill a QEMU that was mistaken for the destination of a migration,
+// started makes libvirt kill a QEMU that was mistaken for the destination of a migration,
 // while its firmware is still starting. No hook reports a migration that fails before the prepare
 // hook, so until QEMU runs, the next start looks like that migration.
-func (g guest) confirmArrival() error {
+func (g guest) started(ctx context.Context) error {
 	if _, err := os.Stat(g.unconfirmedFile()); err != nil {
+		g.recordHost(ctx)
 		return g.forgetArrival()
 	}
 	// A process that cannot be inspected has no arguments, and its migration continues.

@@ -25,8 +25,9 @@ const (
 	// read a shortened volume name, and to repeat a rename.
 	labelNames = "proxmox-name"
 	labelBase  = "proxmox-base" // the template that a linked clone is named after
-	labelView  = "proxmox-view" // instead of labelStorage: a temporary clone, to read a snapshot
 	labelUndo  = "proxmox-undo" // during a rollback: see rollback
+	// labelView replaces labelStorage on a temporary clone, through which a host reads a snapshot.
+	labelView = membership.LabelSnapshotView
 )
 
 var (

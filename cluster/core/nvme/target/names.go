@@ -35,6 +35,15 @@ func SameVolumeAndHost(a, b string) bool {
 	return attachmentPart.ReplaceAllString(a, "") == attachmentPart.ReplaceAllString(b, "")
 }
 
+// VolumeOf returns the part of a subsystem's NQN that names its volume, or "" for other vendors.
+func VolumeOf(nqn string) string {
+	rest, ours := strings.CutPrefix(nqn, NQNPrefix)
+	if parts := strings.Split(rest, ":"); ours && len(parts) > 1 {
+		return parts[1]
+	}
+	return ""
+}
+
 // NGUID identifies a volume permanently. Hosts name their devices after it.
 func NGUID(origin [16]byte, volume raid.VolumeID) [16]byte {
 	sum := sha256.Sum256(binary.BigEndian.AppendUint64(origin[:], uint64(volume)))

@@ -4,6 +4,7 @@ package host
 
 import (
 	"os"
+	"os/exec"
 	"path/filepath"
 	"strings"
 	"time"
@@ -62,7 +63,14 @@ func runLibvirtHook(cmd *cobra.Command, args []string) error {
 		return connectAPI(os.Getenv("CLADE_API"), "",
 			"Set CLADE_API and CLADE_TOKEN_FILE in /etc/libvirt/hooks/qemu.d/clade.")
 	}
-	return libvirt.Run(cmd.Context(), guestHost(), connect, args[0], args[1], args[2], cmd.InOrStdin())
+	hook := libvirt.Hook{Host: guestHost(), In: cmd.InOrStdin(), Out: cmd.OutOrStdout(), Connect: connect,
+		StartVirsh: startVirsh}
+	return hook.Run(cmd.Context(), args[0], args[1], args[2])
+}
+
+// startVirsh starts a command that outlives the hook.
+func startVirsh(args ...string) {
+	_ = exec.Command("virsh", append([]string{"--connect", "qemu:///system"}, args...)...).Start()
 }
 
 func runProxmoxRequest(cmd *cobra.Command, _ []string) error {

@@ -33,6 +33,7 @@ type guestDevices struct{}
 const (
 	// guestMarks has a file for each guest's disk, named after the device's WWID.
 	guestMarks    = runDir + "/guests"
+	guestLinks    = "disk/clade-guest/" // in /dev
 	guestRuleFile = "/run/udev/rules.d/59-clade-guests.rules"
 
 	// guestRule keeps udev from probing a guest's disk. The host would otherwise activate the
@@ -40,7 +41,7 @@ const (
 	// link is for LVM's filter.
 	guestRule = `ACTION!="remove", SUBSYSTEM=="block", KERNEL=="nvme*", ATTRS{wwid}=="eui.*", ` +
 		`TEST=="` + guestMarks + `/$attr{wwid}", ` +
-		`ENV{UDEV_DISABLE_PERSISTENT_STORAGE_RULES_FLAG}="1", SYMLINK+="disk/clade-guest/%k"` + "\n"
+		`ENV{UDEV_DISABLE_PERSISTENT_STORAGE_RULES_FLAG}="1", SYMLINK+="` + guestLinks + `%k"` + "\n"
 
 	// guestDeviceMax allows for dozens of guests that start simultaneously, and connect in turn.
 	guestDeviceMax = time.Minute
@@ -137,6 +138,7 @@ func (v *nvmeVolume) checkNotPersistent() error {
 // markAsGuestDisk needs nvmeLock.
 func markAsGuestDisk(nguid string) error {
 	if !machine.Exists(guestRuleFile) {
+		_ = hideGuestDisksFromLVM("/") // a guest must start even if /etc is full or read-only
 		if err := errors.Join(os.MkdirAll(filepath.Dir(guestRuleFile), 0o755),
 			os.WriteFile(guestRuleFile, []byte(guestRule), 0o644)); err != nil {
 			return err

@@ -150,7 +150,7 @@ func locateInKnownCluster(ctx context.Context, h fabrics.Host, arg string) (*fab
 
 // recordOf returns the volume's existing record, brought up to date, or a new one.
 func recordOf(found *fabrics.Volume, keyFile string) (*nvmeVolume, error) {
-	all, err := nvmeVolumes()
+	all, err := nvmeRecords()
 	if err != nil {
 		return nil, err
 	}

@@ -104,11 +104,20 @@ func jsonFiles(dirs ...string) (files []string) {
 }
 
 // nvmeVolumes returns the connected and the persistent volumes, ordered by name.
-func nvmeVolumes() (all []*nvmeVolume, err error) {
+func nvmeVolumes() ([]*nvmeVolume, error) {
 	byNGUID := map[string]*fabrics.Subsystem{} // the NQN changes when the fence agent reconnects
 	for _, s := range fabrics.List() {
 		byNGUID[hex.EncodeToString(s.NGUID[:])] = s
 	}
+	all, err := nvmeRecords()
+	for _, v := range all {
+		v.subsystem = byNGUID[v.NGUID]
+	}
+	return all, err
+}
+
+// nvmeRecords is nvmeVolumes without the subsystems, which take much longer to read.
+func nvmeRecords() (all []*nvmeVolume, err error) {
 	for _, file := range jsonFiles(nvmePersistent, nvmeConnected) {
 		v := &nvmeVolume{}
 		err := blockdev.ReadJSON(file, v)
@@ -118,7 +127,6 @@ func nvmeVolumes() (all []*nvmeVolume, err error) {
 		if err != nil {
 			return nil, err
 		}
-		v.subsystem = byNGUID[v.NGUID]
 		all = append(all, v)
 	}
 	slices.SortStableFunc(all, func(a, b *nvmeVolume) int { return strings.Compare(a.Name, b.Name) })
