@@ -49,7 +49,7 @@ printf '\tup ip addr add %s/24 dev eth0; ip route add 10.78.0.0/24 via ` + lab.H
 mkdir -p etc/nvme; echo nqn.2026-01.com.example:$1 > etc/nvme/hostnqn
 printf 'auth_tcp = "none"\nhost_uuid_source = "machine-id"\n' >> etc/libvirt/libvirtd.conf
 echo $1 | md5sum | cut -c -32 > etc/machine-id
-sed -i 's,^devices {,& global_filter = ["r|/dev/disk/clade-guest/|"],' etc/lvm/lvm.conf
+sed -i 's,^devices {,& filter = ["r|/dev/vda|"],' etc/lvm/lvm.conf
 systemctl --root=$PWD mask ifupdown-pre
 # The rest only saves emulated CPU time.
 rm -rf etc/ssl/certs usr/bin/qemu-system-i386 etc/libvirt/nwfilter/* lib/modules/*/kernel/arch/x86/kvm
@@ -88,7 +88,8 @@ func TestGuestOfLibvirt(t *testing.T) {
 	}
 	h1.awaitWrites()
 	h1.sh("[ -b /dev/disk/clade-guest/nvme?n1 ] && [ -z \"$(ls /dev/disk/by-id | grep nvme)\" ]")
-	h1.sh("pvs --all --noheadings -o name | (! grep nvme)")
+	h1.sh(`pvs --all --config 'devices/filter="a|.|"' | grep nvme; pvs --all | (! grep -e nvme -e vda)`)
+	h1.eventually(2*time.Minute, "grep com.example:"+h1.name+" /run/libvirt/qemu/web1.xml")
 
 	t.Log("an offline migration does not unlock the disk")
 	migrate = strings.ReplaceAll(migrate, "//h2/", "//"+h2.name+"/")
@@ -100,7 +101,8 @@ func TestGuestOfLibvirt(t *testing.T) {
 	h1.refusedStart(h2)
 	h1.sh("[ -z \"$(ls /dev/clade /sys/class/nvme | grep -e web1 -e '^nvme')\" ]")
 
-	h2.sh("systemctl restart libvirtd")
+	h2.sh("systemctl restart libvirtd; virsh domstate web1 | grep running")
+	h2.awaitWrites()
 	h2.growAndPlug(page)
 	owner := s.owner()
 	must(t, s.lab.Do(lab.FaultKillAll, owner))
@@ -118,8 +120,13 @@ func TestGuestOfLibvirt(t *testing.T) {
 	t.Log("it returns, with its copy of the guest")
 	must(t, h2.m.Thaw())
 	h2.eventually(5*time.Minute, "grep ^E /var/log/libvirt/web1.serial")
+	written = h1.awaitWrites()
+	h1.sh("virsh destroy web1")
+	h2.sh(strings.ReplaceAll(migrate, "//"+h2.name, "//"+h1.name) + " 2>&1 | grep 'has been fenced'")
+	h1.sh(start)
 	h2.sh("virsh destroy web1")
 	h2.refusedStart(h1)
+	h1.expectResumedAfter(written)
 	written = h1.awaitWrites()
 
 	t.Log("the guest is deleted, and comes back from the trash")
