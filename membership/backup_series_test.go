@@ -174,6 +174,17 @@ func TestSeriesFollowTheSchedules(t *testing.T) {
 	expect(map[Subject]BackupKeep{})
 }
 
+func TestSchedulesSkipSnapshotViews(t *testing.T) {
+	m := backedUp(t)
+	m.must(1, &SetLabels{Vol: 3, Labels: Labels{LabelSnapshotView: "lab-vm"}})
+	for level, want := range map[Capability]bool{CapBackups: true, CapSnapshotRules: false} {
+		m.s.FeatureLevel = int(level)
+		if got := slices.Contains(m.s.Backups().Schedules[0].Subjects(m.s), Subject{Vol: 3}); got != want {
+			t.Errorf("at level %d, the view is selected: %t", level, got)
+		}
+	}
+}
+
 func TestRunsTakeTurns(t *testing.T) {
 	m := backedUp(t)
 	m.scheduleBackups(Subject{Vol: 1}, "", BackupKeep{Daily: 1})

@@ -95,6 +95,10 @@ func AttachmentOf(v *api.Volume, host string) *api.NVMeAttachment {
 // Acquire makes a volume available at the claim's link. self is the result of Register. Repeating
 // it is harmless. After a failure, the claim may remain for Release.
 func (h *Host) Acquire(ctx context.Context, self string, v *api.Volume, want Want) error {
+	if v.Replication != nil && v.Replication.Role == api.RoleReplica { // its device would never work
+		return refusal.Fail(refusal.Refused, "To fail over: "+refusal.Command("replication", "promote", v.Name),
+			"volume %s is a replica", v.Name)
+	}
 	c := &Claim{Want: want, Host: self, Volume: v.Name, ID: v.ID, Serial: v.Serial}
 	return h.withVolume(ctx, c, func() error {
 		if err := h.admit(ctx, c, v); err != nil {

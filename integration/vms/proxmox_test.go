@@ -3,8 +3,11 @@
 package vms
 
 import (
+	"fmt"
 	"os"
+	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"clade/cluster/api"
@@ -103,6 +106,67 @@ func TestProxmoxIgnoresOtherSnapshots(t *testing.T) {
 	check(t, err)
 	s.free(s.A, disk)
 	s.ExpectNothingLeft()
+}
+
+func TestProxmoxKeepsAnOperatorsUndoSnapshot(t *testing.T) {
+	s, _, _ := newProxmox(t)
+	s.AddStorage()
+	disk := s.alloc(s.A, 100, nil)
+	s.snapshot(s.A, disk, "first")
+	s.activate(s.A, disk)
+	want := []string{"pve.first"}
+	operatorRollsBack := func() {
+		result, err := s.Cluster.Rollback(t.Context(), "lab-vm."+disk, "pve.first", api.RollbackOptions{})
+		check(t, err)
+		want = append(want, result.UndoSnapshot)
+	}
+	s.step(s.A, operatorRollsBack, "volume_snapshot_rollback", scfg, storeID, disk, "first")
+	expect(t, "the snapshots", s.snapshots(disk), want)
+}
+
+func TestProxmoxTasksRunTwiceSimultaneously(t *testing.T) {
+	s, _, _ := newProxmox(t)
+	s.AddStorage()
+	twice := func(method string, args ...any) (results []string) {
+		var other []any
+		var err error
+		var task sync.WaitGroup
+		task.Go(func() { other, err = s.B.Try(method, args...) })
+		own := s.A.Call(method, args...)
+		task.Wait()
+		check(t, err)
+		return slices.Sorted(slices.Values([]string{fmt.Sprint(own), fmt.Sprint(first(other))}))
+	}
+	disks := twice("alloc_image", storeID, scfg, 100, "raw", nil, diskKiB)
+	expect(t, "the disks", disks, "[vm-100-disk-0 vm-100-disk-1]")
+	s.snapshot(s.A, disks[0], "first")
+	twice("activate_volume", storeID, scfg, disks[0])
+	twice("activate_volume", storeID, scfg, disks[0], "first")
+	twice("volume_resize", scfg, storeID, disks[0], 16<<20, 1)
+	twice("deactivate_volume", storeID, scfg, disks[0])
+	twice("volume_snapshot_delete", scfg, storeID, disks[0], "first")
+	for _, disk := range disks {
+		twice("free_image", storeID, scfg, disk)
+	}
+	s.ExpectNothingLeft()
+}
+
+func TestProxmoxDisksInAGroup(t *testing.T) {
+	s, a, _ := newProxmox(t)
+	s.AddStorage()
+	disk, second := s.alloc(s.A, 100, nil), s.alloc(s.A, 100, nil)
+	groups := s.Cluster.Groups()
+	_, err := groups.Create(t.Context(), api.GroupSpec{Name: "g", Volumes: []string{"lab-vm." + disk, "lab-vm." + second}})
+	check(t, err)
+	check(t, a.Write(s.activate(s.A, disk), "old"))
+	s.snapshot(s.A, disk, "first")
+	check(t, a.Write(s.activate(s.A, disk), "new"))
+	_, err = groups.CreateSnapshot(t.Context(), api.GroupSnapshotSpec{Group: "g", Name: "both"})
+	check(t, err)
+	s.step(s.A, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
+	expect(t, "the data", a.Read(s.activate(s.A, disk)), "old")
+	_, err = s.A.Try("free_image", storeID, scfg, disk)
+	t.Log("ZZ", err)
 }
 
 func TestProxmoxKeepsADiskThatIsNeeded(t *testing.T) {
