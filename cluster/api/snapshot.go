@@ -48,6 +48,8 @@ type ExportSpec struct {
 type RollbackOptions struct {
 	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
 	Force  bool `query:"force" doc:"Roll back even if a host has the volume open"`
+
+	UndoPrefix string `query:"undo_prefix" doc:"Begins the name of a volume's undo snapshot. Default: before-rollback-"`
 }
 
 // Schedule says how many automatic snapshots are kept. All zeros turns the schedule off.

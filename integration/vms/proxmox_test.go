@@ -156,7 +156,8 @@ func TestProxmoxDisksInAGroup(t *testing.T) {
 	s.AddStorage()
 	disk, second := s.alloc(s.A, 100, nil), s.alloc(s.A, 100, nil)
 	groups := s.Cluster.Groups()
-	_, err := groups.Create(t.Context(), api.GroupSpec{Name: "g", Volumes: []string{"lab-vm." + disk, "lab-vm." + second}})
+	members := []string{"lab-vm." + disk, "lab-vm." + second}
+	_, err := groups.Create(t.Context(), api.GroupSpec{Name: "g", Volumes: members})
 	check(t, err)
 	check(t, a.Write(s.activate(s.A, disk), "old"))
 	s.snapshot(s.A, disk, "first")
@@ -165,8 +166,8 @@ func TestProxmoxDisksInAGroup(t *testing.T) {
 	check(t, err)
 	s.step(s.A, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
 	expect(t, "the data", a.Read(s.activate(s.A, disk)), "old")
-	_, err = s.A.Try("free_image", storeID, scfg, disk)
-	t.Log("ZZ", err)
+	refused(t, s.A, "clade group delete-snapshot g@both", "free_image", storeID, scfg, disk)
+	check(t, a.Write(s.A.Path(disk), "still works"))
 }
 
 func TestProxmoxKeepsADiskThatIsNeeded(t *testing.T) {

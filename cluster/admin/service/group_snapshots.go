@@ -203,6 +203,9 @@ func (s Groups) DeleteSnapshot(ctx context.Context, name string, opt api.ActionO
 // Rollback returns all members of a group to a group snapshot. Their previous contents become
 // another group snapshot.
 func (s Groups) Rollback(ctx context.Context, name string, opt api.RollbackOptions) (*api.Result, error) {
+	if opt.UndoPrefix != "" {
+		return nil, invalid("undo_prefix applies only to the rollback of a volume")
+	}
 	st, x, err := s.findSet(ctx, s.cluster.latest, name)
 	if rejectedAs(err, refusal.NotFound) {
 		return nil, s.refusePointRollback(ctx, name, err)

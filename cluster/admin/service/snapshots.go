@@ -154,6 +154,9 @@ func deleteSnapshot(ctx context.Context, cluster gateway, st *Status, v *report.
 
 // Rollback returns a volume to a snapshot. The previous contents become another snapshot.
 func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.RollbackOptions) (*api.Result, error) {
+	if err := checkSnapshotName(opt.UndoPrefix + "20261225-183000-10"); err != nil { // the owner adds the time
+		return nil, err
+	}
 	st, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(volume).latest, volume, name)
 	if err != nil {
 		return nil, err
@@ -176,7 +179,8 @@ func (s *Service) Rollback(ctx context.Context, volume, name string, opt api.Rol
 	if err != nil {
 		return nil, err
 	}
-	q := wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: x.Name, ID: x.ID, Force: opt.Force}
+	q := wire.SnapshotRequest{Op: wire.SnapshotRollback, Name: x.Name, ID: x.ID, Force: opt.Force,
+		UndoPrefix: opt.UndoPrefix}
 	reply, err := s.cluster.act(ctx, wire.AdminRequest{Kind: "snapshot", Vol: v.ID, Snapshot: &q}, result)
 	if err != nil {
 		return nil, err

@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"encoding/hex"
 	"errors"
@@ -357,7 +358,7 @@ func (c *snapshotCall) schedule() {
 // rollback replaces the contents with those of a snapshot, while no host can use the volume.
 func (c *snapshotCall) rollback() {
 	c.list(func(r blockmap.Result) {
-		name := freeName(r.Snapshots, wire.UndoPrefix, c.node.nowMs())
+		name := freeName(r.Snapshots, cmp.Or(c.q.UndoPrefix, wire.UndoPrefix), c.node.nowMs())
 		undo := c.v.newSnapshot(name, c.req.From, c.req.ID)
 		done := slices.IndexFunc(r.Snapshots, func(s blockmap.Snapshot) bool { return s.SameRequest(&undo) })
 		s := c.named(r.Snapshots)

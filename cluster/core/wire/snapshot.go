@@ -49,6 +49,8 @@ type SnapshotRequest struct {
 	Total  bool `json:"total,omitempty"`
 	Cancel bool `json:"cancel,omitempty"` // flatten, defragment
 
+	UndoPrefix string `json:"undo_prefix,omitempty"` // rollback: instead of the constant
+
 	Clone *CloneRequest `json:"clone,omitempty"`
 
 	Transfer *TransferRequest `json:"transfer,omitempty"`

@@ -25,7 +25,6 @@ const (
 	// read a shortened volume name, and to repeat a rename.
 	labelNames = "proxmox-name"
 	labelBase  = "proxmox-base" // the template that a linked clone is named after
-	labelUndo  = "proxmox-undo" // during a rollback: see rollback
 	// labelView replaces labelStorage on a temporary clone, through which a host reads a snapshot.
 	labelView = membership.LabelSnapshotView
 )
@@ -125,6 +124,14 @@ func (s *storage) find(ctx context.Context, disk string) (*api.Volume, error) {
 
 func isMissing(err error) bool {
 	return api.HasCode(err, api.CodeNotFound) || refusal.CodeOf(err) == refusal.NotFound
+}
+
+// remove repeats a removal that another task has overtaken. The repetition finds nothing to remove.
+func remove(ctx context.Context, removal func(context.Context) error) error {
+	if err := removal(ctx); !isMissing(err) {
+		return err
+	}
+	return removal(ctx)
 }
 
 // volumes returns the storage's disks.

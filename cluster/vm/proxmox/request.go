@@ -118,11 +118,11 @@ func (s *storage) execute(ctx context.Context, connect Connect) (_ any, err erro
 	case "resize":
 		return s.resize(ctx)
 	case "free":
-		return nil, s.free(ctx)
+		return nil, remove(ctx, s.free)
 	case "activate":
 		return nil, s.activate(ctx)
 	case "deactivate":
-		return nil, s.deactivate(ctx)
+		return nil, remove(ctx, s.deactivate)
 	case "snapshot":
 		return nil, s.snapshot(ctx)
 	case "check-rollback":
@@ -131,7 +131,7 @@ func (s *storage) execute(ctx context.Context, connect Connect) (_ any, err erro
 	case "rollback":
 		return nil, s.rollback(ctx)
 	case "delete-snapshot":
-		return nil, s.deleteSnapshot(ctx)
+		return nil, remove(ctx, s.deleteSnapshot)
 	}
 	return nil, fmt.Errorf("unknown method %q: install clade and clade-proxmox of the same release", s.Method)
 }

@@ -5,12 +5,12 @@ package proxmox
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strings"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/core/groups"
 	"clade/cluster/refusal"
 )
 
@@ -19,6 +19,8 @@ const (
 	// operators: it can neither collide with one of those, nor delete one.
 	snapshotPrefix   = "pve."
 	templateSnapshot = "__base__"
+	// undoPrefix is for rollbacks. Proxmox's own names begin with a letter.
+	undoPrefix = snapshotPrefix + "__undo__"
 )
 
 func (s *storage) snapshotName() string { return snapshotPrefix + s.Snapshot }
@@ -88,9 +90,8 @@ func (s *storage) checkRollback(ctx context.Context) (*api.Volume, *api.Snapshot
 	return v, x, err
 }
 
-// rollback also deletes the snapshot that would undo it, because Proxmox never would. Until then, a
-// label names the last such snapshot that an operator's rollback has left, so that a repetition
-// finds the one of an interrupted attempt.
+// rollback also deletes the snapshot that would undo it, because Proxmox never would, and those that
+// interrupted attempts have left.
 func (s *storage) rollback(ctx context.Context) error {
 	v, x, err := s.checkRollback(ctx)
 	if err != nil {
@@ -99,39 +100,18 @@ func (s *storage) rollback(ctx context.Context) error {
 	if err := s.vacate(ctx, v); err != nil {
 		return err
 	}
-	last, err := s.deleteLeftUndo(ctx, v)
+	result, err := s.Cluster.Rollback(ctx, byID(v), x.ID, api.RollbackOptions{UndoPrefix: undoPrefix})
 	if err != nil {
 		return err
 	}
-	if err := s.label(ctx, v, labelUndo, last); err != nil {
-		return err
-	}
-	result, err := s.Cluster.Rollback(ctx, byID(v), x.ID, api.RollbackOptions{})
-	if err == nil && result.UndoSnapshot != "" {
-		_, err = s.Cluster.DeleteSnapshot(ctx, byID(v), result.UndoSnapshot, api.ActionOptions{})
-	}
-	if err != nil {
-		return err
-	}
-	return s.label(ctx, v, labelUndo, "")
-}
-
-// deleteLeftUndo returns the value for labelUndo. The names of such snapshots sort by time.
-func (s *storage) deleteLeftUndo(ctx context.Context, v *api.Volume) (last string, _ error) {
 	snapshots, err := s.Cluster.Snapshots(ctx, byID(v))
-	last = groups.UndoPrefix
-	after := v.Labels[labelUndo]
 	for _, x := range snapshots {
-		switch {
-		case !strings.HasPrefix(x.Name, groups.UndoPrefix):
-		case after != "" && x.Name > after:
-			after = ""
-			_, err = s.Cluster.DeleteSnapshot(ctx, byID(v), x.ID, api.ActionOptions{})
-		default:
-			last = max(last, x.Name)
+		if strings.HasPrefix(x.Name, undoPrefix) || x.Name == result.UndoSnapshot { // older nodes ignore the prefix
+			_, failure := s.Cluster.DeleteSnapshot(ctx, byID(v), x.ID, api.ActionOptions{})
+			err = errors.Join(err, failure)
 		}
 	}
-	return last, err
+	return err
 }
 
 // A view is a temporary clone through which one host reads a snapshot, because NVMe/TCP has no
