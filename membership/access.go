@@ -37,6 +37,10 @@ type Access struct {
 	// Shared says that the volume is meant for several hosts at the same time. It outlasts a
 	// detach, so that a fenced host can return. Feature level 17.
 	Shared bool `json:"shared,omitempty"`
+	// Unused says that the only attached host has not opened the volume yet. From then on it counts
+	// as a user until it is detached: a host that is cut off, or rebooting, will write again.
+	// Feature level 17.
+	Unused bool `json:"unused,omitempty"`
 }
 
 // Admits reports whether the host with the given address may use the volume.
@@ -165,6 +169,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	}
 	w.Access.LetIn = s.Applied
 	w.Access.Shared = c.Shared || (was.Shared && !c.Exclusive) || s.impliesSharing(w.Access.Hosts)
+	w.Access.Unused = (was.Unused || len(was.Hosts) == 0) && s.awaitsUse(&w.Access)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}
 }

@@ -36,13 +36,14 @@ func (c *Create) access(s *State) Access {
 		a.Hosts, a.LetIn = a.Hosts.with(s.Hosts.Named(name).attachment(c.NVMe, s.Applied)), s.Applied
 	}
 	a.Shared = s.impliesSharing(a.Hosts)
+	a.Unused = s.awaitsUse(&a)
 	return a
 }
 
 // upgradeAccess closes future volumes to all hosts. Existing ones keep their hosts, and are shared
 // if they have several, counting those that a fence agent may attach again.
-func (s *State) upgradeAccess() {
-	s.Defaults.Closed = true
+func (s *State) upgradeAccess(chosen Choices) {
+	s.Defaults.Closed = s.Defaults.Closed || !chosen.Open
 	for _, v := range s.Volumes {
 		hosts := slices.Concat(v.Access.Hosts, v.Access.Detached)
 		if v.Trash != nil {

@@ -26,7 +26,7 @@ var ErrYielded = errors.New("it has taken the cluster metadata of the other node
 // Apply records the result, so it must not change for a command of a released feature level.
 func IsBookkeeping(b Body) bool {
 	switch c := b.(type) {
-	case *RaiseFloors, *RecordFork, *Barrier, *Note, *SignLedger, *HostKeysExpire, *BackupProgress,
+	case *RaiseFloors, *RecordFork, *Barrier, *Note, *SignLedger, *HostKeysExpire, *BackupProgress, *FirstUse,
 		*NodeBoot, *NodeStop, *NodeDead, *NodeRevoke, *NodeMachine, *NodeListeners, *NodeDuties,
 		*VotersBegin, *VotersEnd, *DiskIdentify, *DiskRepaired, *DiskOrphans, *Takeover, *StartTrashPeriod:
 		return true

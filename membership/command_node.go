@@ -391,8 +391,18 @@ type SetFeatureLevel struct {
 	Level int `json:"level"`
 
 	Keys []KeyOf `json:"keys,omitempty"` // of all nodes, for the level from which on nodes are known by their keys
-	// Physical lists the nodes without a hypervisor. Only the step to CapAutoStrict reads it.
-	Physical []raid.NodeID `json:"physical,omitempty"`
+
+	// Only the step to feature level 17 reads these.
+	Physical []raid.NodeID `json:"physical,omitempty"` // the nodes without a hypervisor
+	Chosen   Choices       `json:"chosen,omitzero"`
+}
+
+// Choices are settings that an operator has made explicitly, and that an upgrade must keep. The
+// state cannot tell them from the previous defaults, so the proposer finds them in the event log.
+type Choices struct {
+	Open             bool            `json:"open,omitempty"`       // volume default-access open
+	NotStrict        bool            `json:"not_strict,omitempty"` // volume default-strict off
+	NotStrictVolumes []raid.VolumeID `json:"not_strict_volumes,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
@@ -424,10 +434,10 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 	was := s.FeatureLevel
 	s.FeatureLevel = c.Level
 	if s.Has(CapShared) && !CapShared.At(was) {
-		s.upgradeAccess()
+		s.upgradeAccess(c.Chosen)
 	}
 	if s.Has(CapAutoStrict) && !CapAutoStrict.At(was) {
-		s.upgradeStrictness(c.Physical)
+		s.upgradeStrictness(c.Physical, c.Chosen)
 	}
 	Racks(s.Nodes).recordTolerance(s)
 	return Result{}

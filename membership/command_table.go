@@ -123,6 +123,7 @@ var commands = byName(
 	core[HostKeysExpire]("host_keys_expire"),
 	operators[VolumeAttach]("attach"),
 	operators[VolumeDetach]("detach"),
+	core[FirstUse]("first_use"),
 	core[Reserve]("reserve"),
 	operators[ClearReservation]("clear_reservation"),
 	operators[SetDefaultAccess]("set_default_access"),

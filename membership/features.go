@@ -138,7 +138,7 @@ const (
 	CapInitialInvite  Capability = 17 // Invite.Initial and Invite.Used
 	CapKeepsSnapshots Capability = 17 // the API deletes manual snapshots with their volume only on request
 
-	CapShared     Capability = 17 // Access.Shared; an upgrade closes new volumes to all hosts
+	CapShared     Capability = 17 // Access.Shared, FirstUse; an upgrade closes new volumes
 	CapFilled     Capability = 17 // raid.Member.Filled
 	CapAutoStrict Capability = 17 // volumes are strict unless all nodes are physical machines
 	CapAlertMute  Capability = 17 // all nodes honour a mute of alerts

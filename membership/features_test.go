@@ -100,8 +100,9 @@ func TestNewCommandsAndFieldsRequireANewLevel(t *testing.T) {
 			fieldsOf(reflect.ValueOf(row.empty()), typ, "", func(path string, _ reflect.Value) { paths = append(paths, path) })
 			for _, path := range paths {
 				// No older node sees a cluster_init. Only the step to level 17 reads the physical
-				// nodes, and that step is void while an older node is a member.
-				harmless := strings.HasPrefix(path, "cluster_init ") || path == "feature_level physical"
+				// nodes and the choices, and that step is void while an older node is a member.
+				harmless := strings.HasPrefix(path, "cluster_init ") || path == "feature_level physical" ||
+					strings.HasPrefix(path, "feature_level chosen")
 				if slices.Contains(known, path) || harmless {
 					continue
 				}

@@ -130,3 +130,16 @@ func TestAnUpgradeMakesVolumesStrictUnlessAllNodesArePhysical(t *testing.T) {
 		expectStrict(c, len(physical) < 3, true, len(physical) < 3)
 	}
 }
+
+func TestAnUpgradeKeepsWhatAnOperatorHasChosen(t *testing.T) {
+	c := withHosts(t, int(membership.CapAutoStrict)-1)
+	chosen := newVolume(c, membership.Create{})
+	newVolume(c, membership.Create{})
+	c.Must(1, &membership.SetFeatureLevel{Level: int(membership.CapAutoStrict),
+		Chosen: membership.Choices{Open: true, NotStrict: true, NotStrictVolumes: []raid.VolumeID{chosen}}})
+	boot(c, 3, false)
+	expectStrict(c, false, true, false)
+	if !c.State.Volume(newVolume(c, membership.Create{})).Access.Admits(aoe.MAC{2}) {
+		t.Error("a new volume is closed")
+	}
+}

@@ -109,15 +109,14 @@ func (s *State) followNodes() {
 	}
 }
 
-// upgradeStrictness begins to follow the nodes. Until then, only an operator could turn strict on,
-// and turning it off left no record.
-func (s *State) upgradeStrictness(physical []raid.NodeID) {
+// upgradeStrictness begins to follow the nodes. Until then, only an operator could turn strict on.
+func (s *State) upgradeStrictness(physical []raid.NodeID, chosen Choices) {
 	for i := range s.Nodes {
 		s.Nodes[i].Virtual = !slices.Contains(physical, s.Nodes[i].ID)
 	}
-	s.Defaults.StrictChosen = s.Defaults.Strict
+	s.Defaults.StrictChosen = s.Defaults.Strict || chosen.NotStrict
 	for _, v := range s.Volumes {
-		if v.Strict {
+		if v.Strict || slices.Contains(chosen.NotStrictVolumes, v.ID()) {
 			w := *v
 			w.StrictChosen = true
 			s.putVolume(&w)

@@ -33,6 +33,7 @@ type Error struct {
 	Next    string   `json:"next,omitempty" doc:"The part of err that says what to do next"`
 	Destroy []string `json:"destroy,omitempty" doc:"What destroy must list to overwrite the disk anyway"`
 	AtBytes *uint64  `json:"at_bytes,omitempty" doc:"Where an interrupted transfer can resume"`
+	Loss    string   `json:"loss,omitempty" doc:"What the change would delete. Confirm with Clade-Accept-Loss: true"`
 }
 
 func (e *Error) Error() string { return e.Message }

@@ -183,6 +183,7 @@ func (c *Client) Open(ctx context.Context, method, path string, body io.Reader) 
 	if err != nil {
 		return nil, err
 	}
+	addAcceptedLoss(req)
 	stay := func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	resp, err := doPlanned(&http.Client{Transport: n.transport, CheckRedirect: stay}, req)
 	if noToken, ok := errors.AsType[tokenError](err); ok {

@@ -75,6 +75,7 @@ type Node struct {
 	heard    uint64 // last index of the Raft log when this process began: notes up to there are old
 
 	reclaim reclaimer
+	scans   scans
 	floors  floorKeeper
 	synced  syncedState
 
@@ -189,7 +190,7 @@ func (n *Node) Tick(nowNs int64) {
 	n.copiesStep()
 	n.disks.keepsStep(n.now, n.group.State())
 	reclaimStep(n)
-	firstPoolsStep(n)
+	n.scans.step(n)
 	n.floors.step(&n.ready, n.vols, n.book.machine.wallMs(n.now))
 	for v := range n.vols.due(n.front) {
 		n.disks.growStep(n.now, n.group.State(), v)

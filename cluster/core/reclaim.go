@@ -106,8 +106,6 @@ type reclaimer struct {
 	dueNs    int64
 	pressure bool // at the last step, so the volumes may have to be told that it is over
 
-	firstPoolsNs int64 // when firstPoolsStep is due
-
 	awaitedNs map[raid.VolumeID]int64 // since when writes have waited for each volume that is shrinking
 }
 

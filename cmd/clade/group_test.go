@@ -206,7 +206,8 @@ var groupStages = []stage{
 		refused("group schedule vm --hourly 5000", ""),
 		refused("group schedule vm --when-full wait", ""),
 		accepted("group schedule vm --off", ""),
-		accepted("group delete vm --yes", "DELETE /v1/groups/vm"),
+		refused("", "DELETE /v1/groups/vm"), // it has manual group snapshots
+		accepted("group delete vm --yes", "DELETE /v1/groups/vm?delete_snapshots=true"),
 		accepted("", "DELETE /v1/volumes/os"),
 	}},
 }

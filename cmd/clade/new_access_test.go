@@ -1,6 +1,7 @@
 package main
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 
@@ -115,19 +116,30 @@ func TestAFurtherHostNeedsSharedWhileTheVolumeIsInUse(t *testing.T) {
 	if err := user.EndUse(t.Context()); err != nil {
 		t.Fatal(err)
 	}
+	n.fails(nil, "volume attach db b", 8, "clade volume detach e7.1 a") // it may only be rebooting
+
+	// After a detach, the volume moves. Hosts that are attached before any use are meant to share.
+	n.ok(nil, "volume detach db a")
 	n.ok(nil, "volume attach db b")
+	n.ok(nil, "volume attach db a")
 }
 
-func TestAnNVMeConnectionCountsAsUse(t *testing.T) {
+func TestAnNVMeHostUsesAVolumeFromItsFirstConnectionUntilItsDetach(t *testing.T) {
 	t.Parallel()
 	s := oneNVMeNode(t)
 	n := &oneNode{script: s.script}
 	n.ok(nil, "volume create db --size 4MiB")
 	n.ok(nil, "host add other --nqn nqn.other")
-	host, err := s.connectWeb(n.ok(nil, addWeb+" --attach db"))
+	key := n.ok(nil, addWeb+" --attach db")
+	n.ok(nil, "volume attach db other --dry-run")
+	host, err := s.connectWeb(key)
 	s.check(err)
-	defer host.Close()
-	s.await("n1", "volume attach db other --dry-run", "is in use by web")
+	s.until("false", func() string { return strconv.FormatBool(n.volume("volume show db").Unused) })
+	host.Close()
+	s.until("0", func() string { return strconv.Itoa(len(n.volume("volume show db").NVMe[0].Paths)) })
+	n.fails(nil, "volume attach db other", 8, "is in use by web")
+	n.ok(nil, "volume detach db web")
+	n.ok(nil, "volume attach db other")
 }
 
 // Admit is how 'host connect' attaches its own host.

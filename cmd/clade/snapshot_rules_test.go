@@ -1,6 +1,9 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 func TestSchedulesForLabelsCoverFutureVolumesAndGroups(t *testing.T) {
 	_, s, _, _ := newBackupNode(t)
@@ -16,10 +19,12 @@ func TestSchedulesForLabelsCoverFutureVolumesAndGroups(t *testing.T) {
 	for _, show := range []string{"snapshot schedule thin", "volume show thin", "group schedule vm", "group show vm"} {
 		s.expect("n1", show, "by schedules for labels", "3 monthly")
 	}
+	s.expect("n1", "group list", "7 daily, 3 monthly")
 	s.expect("n1", "snapshot schedule --label tier=gold --daily 8 --dry-run", "os, data")
 	s.expect("n1", "snapshot schedule --all --daily 9 --when-full delete --dry-run", "keep their snapshots")
 
-	s.expect("n1", "snapshot schedule --label tier=gold --daily 1 --dry-run", "lowers the retention", "thin")
+	s.expect("n1", "snapshot schedule --label tier=gold --daily 1 --dry-run", "lowers the retention", "thin",
+		"group vm")
 	s.expect("n1", "snapshot schedule --all --weekly 2", "plain")
 	s.await("n1", "snapshot list plain", "auto-")
 	s.await("n1", "snapshot list db", "auto-")
@@ -38,4 +43,35 @@ func TestSchedulesForLabelsCoverFutureVolumesAndGroups(t *testing.T) {
 	running("n1", "group schedule vm --hourly 24", "snapshot schedule --all --hourly 1 --yes",
 		"snapshot schedule --label tier=gold --off --yes")(s)
 	s.expect("n1", "group schedule vm --off", "keep only 1 hourly", "[exit 4]")
+}
+
+func TestLabelsAndGroupsLowerARetentionOnlyIfConfirmed(t *testing.T) {
+	_, s, _, _ := newBackupNode(t)
+	running("n1", "snapshot schedule --all --daily 1", "snapshot schedule --label gold --daily 30",
+		"volume create one --size 4MiB --thin --label gold=1", "volume create os --size 4MiB --thin --label gold=1",
+		"volume create data --size 4MiB --thin")(s)
+	for _, volume := range []string{"one", "os", "data"} {
+		s.await("n1", "volume show "+volume+" --json", `"snapshots": 1`)
+	}
+	running("n1", "group create vm os data", "volume label one owner=me", "volume label one gold=2")(s)
+	s.await("n1", "group snapshots vm", "auto-")
+
+	s.expect("n1", "volume label one gold=", "lowers the retention of one", "volume label one gold= ", "[exit 4]")
+	s.expect("n1", "volume label os gold=", "data, group vm", "[exit 4]")
+	s.expect("n1", "group remove vm os", "data, group vm", "[exit 4]")
+	s.expect("n1", "group remove vm os --dry-run", "lowers the retention")
+	s.expect("n1", "group delete vm --dry-run", "lowers the retention of data")
+	for _, request := range []string{`PATCH /v1/volumes/one {"labels":{"gold":""}}`, `DELETE /v1/groups/vm`,
+		`POST /v1/snapshot-schedules {"label":"gold","schedule":{"daily":2}}`, `DELETE /v1/volumes/os`} {
+		if verdict, out := s.tryRequest("n1", request, false); verdict == "" || !strings.Contains(out, `"loss":`) {
+			t.Errorf("%s is not refused for its loss: %s", request, out)
+		}
+	}
+	s.expect("n1", "volume label one gold= --yes", "warning: ", `: owner="me"`)
+	s.expect("n1", "group remove vm os --yes", "has 1 volume")
+
+	running("n1", "volume label db offsite=1", "backup schedule --label offsite --daily 30",
+		"backup schedule db --daily 1")(s)
+	s.await("n1", "backup schedule", "1 kept")
+	s.expect("n1", "volume label db offsite=", "Backups beyond the new retention", "[exit 4]")
 }

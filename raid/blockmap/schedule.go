@@ -2,6 +2,7 @@ package blockmap
 
 import (
 	"encoding/binary"
+	"maps"
 	"slices"
 
 	"clade/raid/clustertime"
@@ -122,8 +123,30 @@ func (s Schedule) SurplusPoint(clock clustertime.Clock, have []Snapshot) (gen ui
 	return s.surplus(clock, list)
 }
 
+// SurplusOfMember is Surplus for a member of a group, which has a further schedule for the whole
+// group. That one also retains the volume's own snapshots, such as those from before it joined,
+// until the group snapshots have taken their place.
+func (s Schedule) SurplusOfMember(group Schedule, clock clustertime.Clock, have []Snapshot) (gen uint32, ok bool) {
+	var all []Snapshot
+	for _, x := range slices.Backward(have) {
+		if x.Flags&(Scheduled|Deleted) == Scheduled && (x.Flags&Grouped != 0 || x.Flags&Pinned == 0) {
+			all = append(all, x)
+		}
+	}
+	own, kept := scheduled(have), group.kept(clock, all)
+	if !s.Off() {
+		maps.Copy(kept, s.kept(clock, own))
+	}
+	return oldestExcept(own, kept)
+}
+
 // surplus returns the oldest snapshot of a list, newest first, that the schedule does not keep.
 func (s Schedule) surplus(clock clustertime.Clock, list []Snapshot) (gen uint32, ok bool) {
+	return oldestExcept(list, s.kept(clock, list))
+}
+
+// kept returns the generations that the schedule keeps of a list, newest first.
+func (s Schedule) kept(clock clustertime.Clock, list []Snapshot) map[uint32]bool {
 	kept := map[uint32]bool{}
 	for _, p := range []struct {
 		length int64
@@ -140,9 +163,16 @@ func (s Schedule) surplus(clock clustertime.Clock, list []Snapshot) (gen uint32,
 			kept[gen] = true
 		}
 	}
-	for i := len(list) - 1; i > 0; i-- { // the newest always stays
-		if !kept[list[i].Gen] && list[i].Flags&Pinned == 0 {
-			return list[i].Gen, true
+	if len(list) > 0 { // the newest always stays
+		kept[list[0].Gen] = true
+	}
+	return kept
+}
+
+func oldestExcept(list []Snapshot, kept map[uint32]bool) (gen uint32, ok bool) {
+	for _, x := range slices.Backward(list) {
+		if !kept[x.Gen] && x.Flags&Pinned == 0 {
+			return x.Gen, true
 		}
 	}
 	return 0, false

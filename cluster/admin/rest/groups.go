@@ -43,7 +43,11 @@ func groupRoutes(r *router, s service.Groups) {
 		func(ctx context.Context, in *struct {
 			GroupPath
 			api.ActionOptions
+			DeleteSnapshots bool `query:"delete_snapshots" doc:"Delete the group even if it has manual group snapshots"`
 		}) (int, *api.Result, error) {
+			if in.DeleteSnapshots {
+				ctx = service.WithConfirmation(ctx, true)
+			}
 			return deleted(s.Delete(ctx, in.Name, in.ActionOptions))
 		})
 	handle(r, endpoint{"PUT /v1/groups/{name}/schedule", "setGroupSchedule",

@@ -107,6 +107,8 @@ func (r *router) Handle(op *huma.Operation, serve func(huma.Context)) {
 			return
 		}
 		req.Header.Set("Content-Type", mediaJSON) // curl -d labels JSON as a form
+		confirmed := req.Header.Get(api.HeaderAcceptLoss) == "true" || req.Header.Get(api.HeaderConfirm) != ""
+		req = req.WithContext(service.WithConfirmation(req.Context(), confirmed))
 		serve(humago.NewContext(op, withHeaders(w, req), badRequests{w}))
 	}
 	r.routes = append(r.routes,

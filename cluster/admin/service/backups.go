@@ -141,6 +141,12 @@ func (s *Backups) SetSchedule(ctx context.Context, x api.BackupSchedule, opt api
 	if c.Subject, err = findSubject(state, x.Volume, x.Group); err != nil {
 		return nil, err
 	}
+	preview := func() (*api.Result, error) { return s.SetSchedule(ctx, x, api.ActionOptions{DryRun: true}) }
+	if !opt.DryRun {
+		if err := checkLoss(ctx, preview); err != nil {
+			return nil, err
+		}
+	}
 	after, err := s.change(ctx, state, c, opt.DryRun)
 	if err != nil {
 		return nil, err

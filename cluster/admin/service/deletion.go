@@ -35,6 +35,14 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
 		return nil, err
 	}
+	if opt.DeleteSnapshots {
+		ctx = WithConfirmation(ctx, true)
+	}
+	if v.Group != "" { // its label may select the whole group
+		if err := s.checkRetention(ctx, st, c, result); err != nil {
+			return nil, err
+		}
+	}
 	if !opt.DeleteSnapshots && !opt.Purge && membership.CapKeepsSnapshots.At(st.Cluster.FeatureLevel) {
 		if err := s.checkNoManualSnapshots(ctx, v); err != nil {
 			return nil, err

@@ -1,6 +1,7 @@
 package service
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -98,6 +99,9 @@ func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, c
 	if c.Volumes, err = findMembers(st, spec.Volumes); err != nil {
 		return nil, false, err
 	}
+	if err := s.service.checkRetention(ctx, st, c, newResult(false)); err != nil {
+		return nil, false, err
+	}
 	_, err = s.cluster.propose(ctx, c)
 	created = err == nil
 	if !created && (spec.Exclusive || !rejectedAs(err, refusal.Exists)) {
@@ -140,19 +144,25 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	if err != nil {
 		return nil, err
 	}
+	id := membership.GroupID(g.ID)
+	var c membership.Body = &membership.GroupAdd{Group: id, Volumes: volumes}
+	if len(change.Remove) > 0 {
+		c = &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force}
+	}
 	var warnings []string
-	switch id := membership.GroupID(g.ID); {
+	planned := newResult(change.DryRun)
+	switch err = s.service.checkRetention(ctx, st, c, planned); {
+	case err != nil:
 	case g.Closed == "" && len(change.Remove) > 0 && shrinkable(st, g, volumes):
 		warnings, err = s.service.Replication.removeMembers(ctx, st, g, volumes, change.DryRun)
 	case len(change.Remove) > 0:
 		if err = checkRemovable(st, g, volumes); err == nil || change.Force {
-			c := &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force}
-			err = s.cluster.apply(ctx, c, newResult(change.DryRun))
+			err = s.cluster.apply(ctx, c, planned)
 		}
 	case g.Replication != nil:
 		warnings, err = s.service.Replication.addMembers(ctx, st, g, volumes)
 	default:
-		_, err = s.cluster.propose(ctx, &membership.GroupAdd{Group: id, Volumes: volumes})
+		_, err = s.cluster.propose(ctx, c)
 		if err == nil && s.service.Replication != nil {
 			s.service.Replication.unite(ctx, g.Name)
 		}
@@ -164,13 +174,13 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 		return nil, err
 	}
 	changed := *g // the status is shared
-	changed.Warnings = slices.Concat(g.Warnings, warnings)
+	changed.Warnings = slices.Concat(g.Warnings, warnings, planned.Warnings)
 	return &changed, nil
 }
 
 // Delete deletes a group and its group snapshots.
 func (s Groups) Delete(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
-	g, err := s.latest(ctx, name)
+	st, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
 	if err != nil {
 		return nil, err
 	}
@@ -190,13 +200,26 @@ func (s Groups) Delete(ctx context.Context, name string, opt api.ActionOptions) 
 		result.Effects = append(result.Effects,
 			describeSnapshots(ctx, "group snapshots", len(have), "will be permanently deleted", manual))
 	}
-	return result, s.cluster.apply(ctx, &membership.GroupDelete{Group: membership.GroupID(g.ID), Sets: true}, result)
+	c := &membership.GroupDelete{Group: membership.GroupID(g.ID), Sets: true}
+	if len(manual) > 0 && lacksConfirmation(ctx) {
+		next := "to delete them too, add delete_snapshots=true, or run: " + refusal.Command("group", "delete", g.Name)
+		return nil, cmp.Or(s.cluster.apply(ctx, c, newResult(true)), // no option overrides these refusals
+			fail(api.CodeInUse, next, "group %s has manual group snapshots", g.Name))
+	}
+	if err := s.service.checkRetention(ctx, st, c, result); err != nil {
+		return nil, err
+	}
+	return result, s.cluster.apply(ctx, c, result)
 }
 
 // SetSchedule replaces a group's snapshot schedule.
 func (s Groups) SetSchedule(ctx context.Context, name string, x api.Schedule) (*api.Schedule, error) {
 	g, c, err := s.scheduleCommand(ctx, name, x)
 	if err != nil {
+		return nil, err
+	}
+	preview := func() (*api.Result, error) { return s.PreviewSchedule(ctx, api.GroupByID(g.ID), x) }
+	if err := checkLoss(ctx, preview); err != nil {
 		return nil, err
 	}
 	if _, err := s.cluster.propose(ctx, c); err != nil {

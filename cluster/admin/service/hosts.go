@@ -226,7 +226,7 @@ func (g gateway) changeAccess(ctx context.Context, st *Status, seen uint64, c me
 		if err := CheckTransport(&st.Cluster, attach.Hosts, attach.NVMe); err != nil {
 			return err
 		}
-		if err := g.checkSharing(ctx, st, attach); err != nil {
+		if err := CheckSharing(&st.Cluster, st.volumeByID(attach.Vol), attach); err != nil {
 			return err
 		}
 	}

@@ -22,7 +22,7 @@ import (
 )
 
 // Some changes of a setting cannot be undone. Their dry runs say so in api.Result.Loss, which the
-// CLI and the web UI turn into a question. The changes themselves need no confirmation.
+// CLI and the web UI turn into a question. See also loss.go.
 
 // PreviewSchedule is the dry run of SetSchedule. It applies the owner's rules itself, because an
 // owner of an earlier release would take the request for real.
@@ -52,12 +52,7 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 	if err != nil {
 		return nil, err
 	}
-	var scheduled []blockmap.Snapshot
-	for _, x := range has.Snapshots {
-		if x.Scheduled && x.Set == "" && len(x.PinnedBy) == 0 {
-			scheduled = append(scheduled, blockmap.Snapshot{Name: x.Name, TimeMs: x.CreatedMs})
-		}
-	}
+	scheduled := ownScheduled(has.Snapshots)
 	old := *cmp.Or(has.Schedule, &wire.Schedule{})
 	if v.Space != nil && v.Space.Ruled != nil && v.Group == "" {
 		old, want = atLeast(old, *v.Space.Ruled), atLeast(want, *v.Space.Ruled)
@@ -79,15 +74,8 @@ func (s Groups) PreviewSchedule(ctx context.Context, name string, x api.Schedule
 	if err != nil {
 		return nil, err
 	}
-	state, err := s.service.node.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	old, want := wire.Schedule(g.Schedule), wire.Schedule(c.Schedule)
-	if row := state.Groups.Group(c.Group); row != nil {
-		ruled := wire.Schedule(state.ScheduleOf(&membership.Group{Volumes: row.Volumes}))
-		old, want = atLeast(old, ruled), atLeast(want, ruled)
-	}
+	ruled := wire.Schedule(g.Ruled)
+	old, want := atLeast(wire.Schedule(g.Schedule), ruled), atLeast(wire.Schedule(c.Schedule), ruled)
 	result := describeGroupSchedule(g.Name, old, want, have)
 	return result, s.cluster.apply(ctx, c, result)
 }

@@ -336,6 +336,7 @@ func (it *replicated) scheduleCommand() string {
 // schedule gives a promoted volume or group its standInSchedule.
 func (r *Replication) schedule(ctx context.Context, it *replicated, result *api.Result) (err error) {
 	x := it.standInSchedule()
+	ctx = WithConfirmation(ctx, true) // the promotion has asked for this schedule
 	switch {
 	case result.DryRun:
 	case it.group != nil:

@@ -279,6 +279,9 @@ func (r *Replication) Update(ctx context.Context, ref Ref, change api.Replicatio
 		return &planned, r.links.Set(ctx, it.id, change)
 	}
 	if err == nil {
+		err = refuseLoss(ctx, r.retentionLoss(ctx, it, change))
+	}
+	if err == nil {
 		err = r.audited(ctx, it, "set", asJSON(change), r.links.Set(ctx, it.id, change))
 	}
 	if err != nil {

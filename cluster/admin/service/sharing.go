@@ -1,7 +1,6 @@
 package service
 
 import (
-	"context"
 	"fmt"
 	"slices"
 	"strings"
@@ -34,33 +33,17 @@ func CheckSharing(s *report.Status, v *report.VolumeStatus, c *membership.Volume
 		"If the hosts coordinate their writes, as a cluster file system does: %s",
 		refusal.Command(words(append([]string{"volume", "detach", v.Address}, users...))...),
 		refusal.Command(append(attach, "--shared")...)),
-		"volume %s (%s) is in use by %s, and is not shared", v.Address, v.Name, strings.Join(users, ", "))
+		"volume %s (%s) is in use by %s until that host is detached, and is not shared", v.Address, v.Name,
+		strings.Join(users, ", "))
 }
 
 func words(texts []string) []any { return collect(texts, func(text *string) any { return *text }) }
 
-// uses reports whether an attached host has the volume open, or is connected to it.
+// uses reports whether an attached host may have the volume mounted, or may mount it again. The
+// connections count too, because the cluster records a first use only after a moment.
 func uses(host string, v *report.VolumeStatus) bool {
-	if x := v.NVMeOf(host); x != nil {
-		return len(x.Paths) > 0
+	if x := v.NVMeOf(host); !v.Unused || (x != nil && len(x.Paths) > 0) {
+		return true
 	}
-	return slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool {
-		return c.Host == host && c.Open && !c.Former
-	})
-}
-
-// checkSharing is CheckSharing, with time for the news that a host has just closed the volume.
-func (g gateway) checkSharing(ctx context.Context, st *Status, c *membership.VolumeAttach) error {
-	var refused error
-	allowed := func(v *report.VolumeStatus) bool {
-		refused = CheckSharing(&st.Cluster, v, c)
-		return refused == nil
-	}
-	if v, err := findVolume(st, api.VolumeByID(uint64(c.Vol))); err != nil || allowed(v) {
-		return err
-	}
-	if _, _, err := g.awaitVolume(ctx, c.Vol, closeWait, allowed); err != nil {
-		return err
-	}
-	return refused
+	return slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Host == host && !c.Former })
 }

@@ -13,7 +13,6 @@ import (
 	"clade/cluster/refusal"
 	"clade/membership"
 	"clade/raid"
-	"clade/raid/blockmap"
 )
 
 // SnapshotRules lists the snapshot schedules for labels and for all volumes.
@@ -54,11 +53,11 @@ func (s *Service) SetSnapshotRule(ctx context.Context, x api.SnapshotRule, opt a
 	}
 	result := newResult(opt.DryRun)
 	describeRule(before, after, st.Cluster.Volumes, c, result)
-	if lowered := s.loweredByRule(ctx, before, after, st.Cluster.Volumes); len(lowered) > 0 {
-		result.Loss = "That lowers the retention of " + membership.ShortList(lowered) +
-			". With their next snapshot, those that no schedule retains are permanently deleted."
+	result.Loss = s.snapshotLoss(ctx, before, after, st.Cluster.Volumes)
+	if opt.DryRun {
+		return result, nil
 	}
-	if !opt.DryRun {
+	if err = refuseLoss(ctx, result.Loss); err == nil {
 		_, err = s.cluster.propose(ctx, c)
 	}
 	return result, err
@@ -121,52 +120,7 @@ func ownSchedule(v *report.VolumeStatus) membership.SetSchedule {
 	return membership.SetSchedule(v.Space.Schedule)
 }
 
-// leftoversWait bounds the search for old snapshots, because some volumes may not be served.
-const leftoversWait = 5 * time.Second
-
-// loweredByRule names the volumes that a change of the rules can cost existing snapshots.
-func (s *Service) loweredByRule(ctx context.Context, before, after *membership.State,
-	volumes []report.VolumeStatus) (names []string) {
-	ctx, cancel := context.WithTimeout(ctx, leftoversWait)
-	defer cancel()
-	for i := range volumes {
-		x, v := &volumes[i], before.Volume(volumes[i].ID)
-		if v == nil || x.Space == nil || (x.Space.Known && x.Space.Snapshots == 0) {
-			continue
-		}
-		old, want := before.CombinedSchedule(v, ownSchedule(x)), after.CombinedSchedule(v, ownSchedule(x))
-		begins := wire.Schedule(old).Off() && !wire.Schedule(want).Off()
-		if lowers(old, want) || (begins && s.expiresLeftovers(ctx, x, wire.Schedule(want))) {
-			names = append(names, v.Name)
-		}
-	}
-	return names
-}
-
-// expiresLeftovers reports whether a new schedule deletes snapshots that an ended schedule has
-// left. If the snapshots cannot be listed, it assumes so.
-func (s *Service) expiresLeftovers(ctx context.Context, v *report.VolumeStatus, want wire.Schedule) bool {
-	has, err := s.node.Snapshots(ctx, v.ID)
-	if err != nil {
-		return true
-	}
-	var scheduled []blockmap.Snapshot
-	for _, x := range has.Snapshots {
-		if x.Scheduled && (x.Set != "") == (v.Group != "") { // for a member, rules take group snapshots
-			scheduled = append(scheduled, blockmap.Snapshot{Name: x.Name, TimeMs: x.CreatedMs})
-		}
-	}
-	return describeScheduleChange(v.Name, wire.Schedule{}, want, scheduled).Loss != ""
-}
-
 // atLeast raises a schedule's counts to those of another.
 func atLeast(s, other wire.Schedule) wire.Schedule {
 	return wire.Schedule(membership.SetSchedule(s).AtLeast(membership.SetSchedule(other)))
-}
-
-// lowers reports whether a new schedule has lower counts than the old one. Without any schedule,
-// all snapshots stay.
-func lowers(old, want membership.SetSchedule) bool {
-	fewer := want.Hourly < old.Hourly || want.Daily < old.Daily || want.Weekly < old.Weekly
-	return (fewer || want.Monthly < old.Monthly) && !wire.Schedule(want).Off()
 }

@@ -97,6 +97,12 @@ func (s *Service) UpdateVolume(ctx context.Context, name string, change api.Volu
 	if err != nil {
 		return nil, err
 	}
+	if len(change.Labels) > 0 {
+		c := &membership.SetLabels{Vol: v.ID, Labels: change.Labels}
+		if err := s.checkRetention(ctx, st, c, newResult(false)); err != nil {
+			return nil, err
+		}
+	}
 	limit, finished := time.Duration(0), func(*report.VolumeStatus) bool { return true }
 	for _, c := range commands {
 		switch c := c.(type) {

@@ -23,6 +23,7 @@ type upkeep struct {
 	busy       bool   // a snapshot is being taken or deleted
 	retryMs    int64  // after a scheduled snapshot has failed: when to try again
 	prune      bool   // a scheduled snapshot was taken: older ones may be surplus
+	groupMs    int64  // when the volume's group had last taken one, as of the last look
 	cannotGrow bool   // the pool cannot grow
 	fullNs     int64  // since when writes find no space; 0: they do
 	ver        uint64 // of the volume
@@ -177,8 +178,11 @@ func (v *Volume) followSchedule() {
 	m, u, clock := v.Map, &v.Map.upkeep, v.node.clock()
 	nowMs := clock.NowMs
 	keep, gen, drop := v.schedule(&u.have), uint32(0), false
-	if u.prune && !keep.Off() {
-		gen, drop = keep.Surplus(clock, u.have.Snapshots)
+	if g := v.node.Known.State.Groups.Of(v.ID); g != nil && g.TakenMs != u.groupMs {
+		u.prune, u.groupMs = true, g.TakenMs
+	}
+	if u.prune {
+		gen, drop = v.surplus(keep)
 		u.prune = drop
 	}
 	switch {
@@ -194,6 +198,18 @@ func (v *Volume) followSchedule() {
 			}
 		})
 	}
+}
+
+// surplus returns a scheduled snapshot to delete. Without any schedule, all of them stay.
+func (v *Volume) surplus(keep blockmap.Schedule) (gen uint32, ok bool) {
+	s, clock, have := v.node.Known.State, v.node.clock(), v.Map.upkeep.have.Snapshots
+	switch ruled := blockmap.Schedule(s.RuledSchedule(v.Conf)); {
+	case s.Groups.Of(v.ID) != nil && !ruled.Off():
+		return keep.SurplusOfMember(ruled, clock, have)
+	case keep.Off():
+		return 0, false
+	}
+	return keep.Surplus(clock, have)
 }
 
 // scheduleError says why the scheduled snapshot that is due has not been taken, or returns "". A
@@ -276,9 +292,6 @@ func (v *Volume) report() *wire.PoolReport {
 		s := &u.have.Snapshots[i]
 		if s.Flags&blockmap.Temporary == 0 {
 			out.NewestMs = s.TimeMs
-		}
-		if s.Flags&blockmap.Scheduled != 0 {
-			out.Scheduled++
 		}
 	}
 	return out

@@ -50,9 +50,26 @@ func TestAScheduleDeletesOnlyWhatNobodyNeeds(t *testing.T) {
 			expect(t, "hours with a scheduled snapshot", v.scheduledHours(), c.hours)
 			expect(t, "snapshots", len(v.stored()), c.stored)
 			expect(t, "a deletion is reported", v.logged("past its retention"), name == "unused")
-			expect(t, "scheduled snapshots in the report", v.Space.Scheduled, len(c.hours))
 			expect(t, "schedule error", v.Space.ScheduleError, "")
 		})
+	}
+}
+
+// For a member of a group, a rule takes group snapshots. They replace the volume's own one by one.
+func TestSnapshotsFromBeforeJoiningAGroupExpireAsTheRuleSays(t *testing.T) {
+	for own, want := range map[uint16][]string{0: {"01", "1", ""}, 1: {"012", "123", "234"}} {
+		v := newVolume(t)
+		keepHourly(v, own)
+		v.commit(&membership.SnapshotRule{Schedule: membership.SetSchedule{Hourly: 3}})
+		v.run(second)
+		v.skip(hourNs)
+		v.commit(&membership.GroupCreate{Name: "vm", Volumes: []raid.VolumeID{v.ID}})
+		for i, hours := range want {
+			v.skip(hourNs)
+			v.takeSet("set"+string(rune('a'+i)), membership.SetScheduled)
+			v.run(second)
+			expect(t, "hours with a snapshot of the volume alone", v.scheduledHours(), hours)
+		}
 	}
 }
 

@@ -55,6 +55,7 @@ func groupOf(w *View, g *membership.Group) api.Group {
 	s := w.State
 	out := api.Group{ID: uint64(g.ID), Name: g.Name, Volumes: namesOf(s, g.Volumes), VolumeIDs: []uint64{},
 		Schedule: api.Schedule(blockmap.Schedule(g.Schedule).WithWait())}
+	out.Ruled = api.Schedule(blockmap.Schedule(s.ScheduleOf(&membership.Group{Volumes: g.Volumes})).WithWait())
 	for _, vol := range g.Volumes {
 		out.VolumeIDs = append(out.VolumeIDs, uint64(vol))
 	}

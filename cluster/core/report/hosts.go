@@ -59,6 +59,7 @@ func (s *Status) addHosts(state *membership.State) {
 		x := &s.Volumes[i]
 		x.Access, x.Attached = accessText(&v.Access), v.Access.Hosts.Names()
 		x.FormerHosts, x.Shared = v.Access.FormerHosts(), v.Access.Shared
+		x.Unused = v.Access.Unused && len(v.Access.Hosts) > 0
 		x.NVMe = nvmeAttachments(state, v)
 		x.Reservation = reservationOf(&v.Access)
 		for _, name := range x.Attached {

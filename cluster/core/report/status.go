@@ -223,6 +223,7 @@ type VolumeStatus struct {
 	Limit    *LimitStatus `json:"limit,omitempty"` // nil: it has none
 
 	Shared bool `json:"shared,omitempty"` // further hosts may be attached while it is in use
+	Unused bool `json:"unused,omitempty"` // its only host has not opened it yet
 
 	// The hosts that have lost an attachment; missing: the cluster has not recorded them all.
 	FormerHosts []string `json:"former_hosts,omitzero"`

@@ -66,9 +66,13 @@ func volumeIDs(cmd *cobra.Command, t *Target, args []string) (ids []string, _ er
 }
 
 // changeMembers sends a request, and prints the members that the group has afterwards.
-func changeMembers(cmd *cobra.Command, env *commandEnv, request func(client.Groups) (*api.Group, error)) error {
-	g, err := askGroups(env.node, request)
-	if err != nil {
+func (f *confirmation) changeMembers(cmd *cobra.Command, env *commandEnv,
+	request func(client.Groups) (*api.Group, error)) error {
+	var g *api.Group
+	if err := f.attempt(cmd, env.node, func(c *client.Client) (err error) {
+		g, err = request(c.Groups())
+		return err
+	}); err != nil {
 		return err
 	}
 	for _, warning := range g.Warnings {
@@ -88,7 +92,8 @@ func changeMembers(cmd *cobra.Command, env *commandEnv, request func(client.Grou
 }
 
 func groupCreateCommand(env *commandEnv) *cobra.Command {
-	return env.repeat.addFlag(&cobra.Command{
+	var f confirmation
+	return env.repeat.addFlag(f.addYes(&cobra.Command{
 		Use: "create NAME VOLUME...", Short: "Create a group of volumes", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Create a group of up to 32 volumes. A volume belongs to at most one group.
 
@@ -105,16 +110,17 @@ same peer, they become a replicated group, and keep their replicas.`,
 			}); err != nil {
 				return err
 			}
-			return changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
+			return f.changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
 				spec := api.GroupSpec{Name: args[0], Volumes: ids, Exclusive: !env.repeat.allowed}
 				return c.Create(cmd.Context(), spec)
 			})
 		},
-	})
+	}))
 }
 
 func groupAddCommand(env *commandEnv) *cobra.Command {
-	return env.repeat.addFlag(&cobra.Command{
+	var f confirmation
+	return env.repeat.addFlag(f.addYes(&cobra.Command{
 		Use: "add GROUP VOLUME...", Short: "Add volumes to a group", Args: cli.Args(cobra.MinimumNArgs(2)),
 		Long: `Add volumes to a group. They are part of the group snapshots that are taken from now on.
 
@@ -135,14 +141,15 @@ part of the group's recovery points after its first full transfer.`,
 			if env.repeat.found() {
 				return env.out.print(cmd, g, nil)
 			}
-			return changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
+			return f.changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
 				return c.Update(cmd.Context(), api.GroupByID(g.ID), api.GroupUpdate{Add: ids})
 			})
 		}),
-	})
+	}))
 }
 
 func groupRemoveCommand(env *commandEnv) *cobra.Command {
+	var f confirmation
 	var force, dryRun bool
 	cmd := &cobra.Command{
 		Use: "remove GROUP VOLUME...", Short: "Remove volumes from a group", Args: cli.Args(cobra.MinimumNArgs(2)),
@@ -162,20 +169,20 @@ because a member is lost, remove that member with --force: the others then open 
 				return c.Update(cmd.Context(), api.GroupByID(g.ID), change)
 			}
 			if !dryRun {
-				return changeMembers(cmd, env, remove)
+				return f.changeMembers(cmd, env, remove)
 			}
 			checked, err := askGroups(env.node, remove)
 			if err != nil {
 				return err
 			}
-			result := cli.Effects(fmt.Sprintf("Group %s no longer includes %s. No data is deleted.", g.Name,
+			result := cli.Effects(fmt.Sprintf("Group %s no longer includes %s. No volume is deleted.", g.Name,
 				strings.Join(args[1:], ", ")))
 			result.Warnings = append(result.Warnings, checked.Warnings...)
 			return env.out.dryRun(cmd, result)
 		}),
 	}
 	cmd.Flags().BoolVar(&force, "force", false, "remove a member even if its rollback has not finished")
-	return cli.WithDryRun(&dryRun, cmd)
+	return cli.WithDryRun(&dryRun, f.addYes(cmd))
 }
 
 func groupListCommand(env *commandEnv) *cobra.Command {
@@ -200,7 +207,8 @@ func printGroups(w io.Writer, groups []api.Group) {
 		if g.NewestSnapshotMs != 0 {
 			newest = timetext.Local(g.NewestSnapshotMs)
 		}
-		if keep := wire.Schedule(g.Schedule); !keep.Off() {
+		both := membership.SetSchedule(g.Schedule).AtLeast(membership.SetSchedule(g.Ruled))
+		if keep := wire.Schedule(both); !keep.Off() {
 			schedule = service.KeptText(keep)
 		}
 		tw.AppendRow([]any{g.Name, report.HealthText(g.Health, g.Condition), g.SnapshotCount, newest, schedule,
@@ -234,7 +242,7 @@ func groupShowCommand(env *commandEnv) *cobra.Command {
 				}
 				line("snapshots", "%d; the group %s%s", g.SnapshotCount,
 					service.ScheduleText(wire.Schedule(g.Schedule)),
-					groupRulesText(cmd, env.node, g))
+					rulesText(new(wire.Schedule(g.Ruled))))
 				if g.NewestSnapshotMs != 0 {
 					line("newest", "%s; see: %s", timetext.Local(g.NewestSnapshotMs),
 						refusal.Command("group", "snapshots", g.Name))
@@ -304,7 +312,7 @@ func groupDeleteCommand(env *commandEnv) *cobra.Command {
 		Example: "  clade group delete vm1",
 		RunE: aboutGroup(env.node, func(cmd *cobra.Command, _ []string, g *api.Group) error {
 			return f.run(cmd, env, func(c client.Groups, dry bool) (*api.Result, error) {
-				return c.Delete(cmd.Context(), api.GroupByID(g.ID), api.ActionOptions{DryRun: dry})
+				return c.Delete(client.AcceptLoss(cmd.Context()), api.GroupByID(g.ID), api.ActionOptions{DryRun: dry})
 			}, func(*api.Result) outcome {
 				return outcome{map[string]any{"group": g.Name, "deleted": true},
 					"group " + g.Name + " is deleted; its volumes are kept"}

@@ -175,7 +175,7 @@ A scheduled group snapshot expires, or is deleted by --when-full delete, only as
 			show := func(have *api.Schedule) error {
 				return env.out.print(cmd, have, func(w io.Writer) {
 					fmt.Fprintf(w, "group %s %s%s\n", g.Name, service.ScheduleText(wire.Schedule(*have)),
-						groupRulesText(cmd, env.node, g))
+						rulesText(new(wire.Schedule(g.Ruled))))
 				})
 			}
 			if want == g.Schedule && !f.dryRun {
@@ -245,7 +245,7 @@ They depend on the group snapshot until they are flattened: see clade volume fla
 			}
 			spec := api.GroupCloneSpec{Name: args[1], Access: each.Access, Hosts: each.Hosts, Flatten: flatten,
 				NVMe: each.NVMe, Class: class, Exclusive: true}
-			return changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
+			return new(confirmation).changeMembers(cmd, env, func(c client.Groups) (*api.Group, error) {
 				g, err := c.Clone(cmd.Context(), x.ID, spec)
 				if err == nil {
 					warnAboutClones(cmd, env.node, g)

@@ -213,7 +213,7 @@ func replicationSetCommand(env *commandEnv) *cobra.Command {
 
 Each cluster has its own settings, and cannot change those of its peer. Set the retention on
 the replica. If a lower one would delete recovery points, the command asks at a terminal,
-and otherwise warns. Set the interval and the alert threshold on both sides: the replica
+and otherwise needs --yes. Set the interval and the alert threshold on both sides: the replica
 derives its default threshold from its own interval.`,
 		Example: "  prod# clade replication set e7.1 --every 5m\n" +
 			"  dr#   clade replication set e9.20 --every 5m --daily 90",

@@ -47,24 +47,19 @@ func (f *scheduleFlags) scheduleByRule(cmd *cobra.Command, env *commandEnv, rule
 	})
 }
 
-// rulesText follows a volume's own schedule with what those for labels or for all volumes add.
-func rulesText(v *report.VolumeStatus) string {
-	if v.Space == nil || v.Space.Ruled == nil {
+// rulesText follows an own schedule with what those for labels or for all volumes add.
+func rulesText(ruled *wire.Schedule) string {
+	if ruled == nil || ruled.Off() {
 		return ""
 	}
-	return "; by schedules for labels or for all volumes, it " + service.ScheduleText(*v.Space.Ruled)
+	return "; by schedules for labels or for all volumes, it " + service.ScheduleText(*ruled)
 }
 
-// groupRulesText is rulesText for a group. Rules select all of its members or none.
-func groupRulesText(cmd *cobra.Command, t *Target, g *api.Group) string {
-	if len(g.Volumes) == 0 {
+func volumeRulesText(v *report.VolumeStatus) string {
+	if v.Space == nil {
 		return ""
 	}
-	v, err := t.volumes().find(cmd.Context(), g.Volumes[0])
-	if err != nil {
-		return ""
-	}
-	return rulesText(v)
+	return rulesText(v.Space.Ruled)
 }
 
 func printRules(w io.Writer, rules []api.SnapshotRule) {

@@ -79,7 +79,7 @@ func (f *scheduleFlags) scheduleVolume(cmd *cobra.Command, env *commandEnv, name
 	}
 	show := func() error {
 		return env.out.print(cmd, want, func(w io.Writer) {
-			fmt.Fprintf(w, "volume %s %s%s\n", named(v), service.ScheduleText(want), rulesText(v))
+			fmt.Fprintf(w, "volume %s %s%s\n", named(v), service.ScheduleText(want), volumeRulesText(v))
 		})
 	}
 	if !changes && !f.dryRun {

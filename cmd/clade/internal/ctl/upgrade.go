@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"fmt"
 	"io"
 	"slices"
@@ -115,6 +116,8 @@ type upgradeStatus struct {
 	Missing      []string      `json:"missing"` // what must be done before finish may be said
 	Steps        []string      `json:"steps"`   // the changes of finish that concern this cluster
 	Nodes        []upgradeNode `json:"nodes"`
+
+	chosen membership.Choices
 }
 
 type upgradeNode struct {
@@ -143,7 +146,7 @@ func upgradeStatusCommand(env *commandEnv) *cobra.Command {
 	return &cobra.Command{
 		Use: "status", Short: "List the release of each node, and what is left to do", Args: cli.Args(cobra.NoArgs),
 		RunE: withStatus(env, func(cmd *cobra.Command, s *report.LocalStatus) error {
-			u, err := upgradeOf(s)
+			u, err := readUpgrade(cmd.Context(), env.node, s)
 			if err != nil {
 				return err
 			}
@@ -166,7 +169,7 @@ All nodes must run the new release. After this no node can be downgraded,
 and no machine that runs the previous release can join.`,
 		Args: cli.Args(cobra.NoArgs),
 		RunE: withStatus(env, func(cmd *cobra.Command, s *report.LocalStatus) error {
-			u, err := upgradeOf(s)
+			u, err := readUpgrade(cmd.Context(), env.node, s)
 			switch {
 			case err != nil:
 				return err
@@ -183,7 +186,8 @@ and no machine that runs the previous release can join.`,
 				if err := cli.Confirm(cmd, f.yes, "%s", effect); err != nil {
 					return err
 				}
-				finish := &membership.SetFeatureLevel{Level: u.Highest, Physical: physicalNodes(s.Status)}
+				finish := &membership.SetFeatureLevel{Level: u.Highest, Physical: physicalNodes(s.Status),
+					Chosen: u.chosen}
 				if err := env.node.propose(cmd.Context(), finish); err != nil {
 					return err
 				}
@@ -195,6 +199,17 @@ and no machine that runs the previous release can join.`,
 		}),
 	}
 	return f.add(cmd)
+}
+
+// readUpgrade is upgradeOf, with the steps that concern the cluster.
+func readUpgrade(ctx context.Context, t *Target, s *report.LocalStatus) (*upgradeStatus, error) {
+	u, err := upgradeOf(s)
+	if err != nil {
+		return nil, err
+	}
+	u.chosen, err = readChoices(ctx, t, s.Status)
+	u.Steps = stepsFor(upgrading{s.Status, u.chosen})
+	return u, err
 }
 
 // upgradeOf says how far an upgrade to this program's release has come.
@@ -212,7 +227,6 @@ func upgradeOf(s *report.LocalStatus) (*upgradeStatus, error) {
 	if s.FeatureLevel == 0 {
 		return nil, refusal.Fail(refusal.Unreachable, "See: clade status", "node %d does not know its cluster yet", s.Self)
 	}
-	u.Steps = stepsFor(s.Status)
 	if !u.Finished {
 		u.Missing = append(u.Missing, missingFor(s.Status)...)
 	}

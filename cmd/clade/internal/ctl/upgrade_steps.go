@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"fmt"
+	"slices"
 
 	"clade/cluster/core/report"
 	"clade/membership"
@@ -12,7 +13,7 @@ import (
 // Each function says what the operator may have to do, or returns "" if the cluster is unaffected.
 var upgradeSteps = []struct {
 	with membership.Capability
-	step func(*report.Status) string
+	step func(upgrading) string
 }{
 	{membership.CapShared, closedByDefaultStep},
 	{membership.CapShared, sharingStep},
@@ -21,8 +22,15 @@ var upgradeSteps = []struct {
 	{membership.CapKeepsSnapshots, deletionStep},
 }
 
+// upgrading is a cluster before 'clade upgrade finish'.
+type upgrading struct {
+	*report.Status
+
+	chosen membership.Choices
+}
+
 // stepsFor returns the upgrade steps that concern a cluster.
-func stepsFor(s *report.Status) []string {
+func stepsFor(s upgrading) []string {
 	steps := []string{}
 	for _, x := range upgradeSteps {
 		if step := x.step(s); step != "" && !x.with.At(s.FeatureLevel) {
@@ -33,7 +41,7 @@ func stepsFor(s *report.Status) []string {
 }
 
 // volumeNames returns the names of the volumes that match.
-func volumeNames(s *report.Status, matches func(*report.VolumeStatus) bool) (names []string) {
+func volumeNames(s upgrading, matches func(*report.VolumeStatus) bool) (names []string) {
 	for i := range s.Volumes {
 		if v := &s.Volumes[i]; v.Trash == nil && matches(v) {
 			names = append(names, v.Name)
@@ -42,24 +50,24 @@ func volumeNames(s *report.Status, matches func(*report.VolumeStatus) bool) (nam
 	return names
 }
 
-func closedByDefaultStep(s *report.Status) string {
-	if s.DefaultAccess == report.AccessNobody || !s.HasSAN() {
+func closedByDefaultStep(s upgrading) string {
+	if s.DefaultAccess == report.AccessNobody || s.chosen.Open || !s.HasSAN() {
 		return ""
 	}
 	return "New volumes will admit no host until one is attached. Existing volumes keep their access. " +
 		"Add --attach HOST to scripts that create volumes, or afterwards run: clade volume default-access open"
 }
 
-func sharingStep(s *report.Status) string {
+func sharingStep(s upgrading) string {
 	single := volumeNames(s, func(v *report.VolumeStatus) bool { return len(v.Attached) == 1 })
 	if len(single) == 0 {
 		return ""
 	}
-	return fmt.Sprintf("Attaching a second host to a volume that is in use will need --shared. That concerns %s. "+
+	return fmt.Sprintf("Attaching a second host will need --shared, or a detach of the first. That concerns %s. "+
 		"If you use the CSI driver or fence_clade, upgrade them first.", membership.ShortList(single))
 }
 
-func strictStep(s *report.Status) string {
+func strictStep(s upgrading) string {
 	var virtual []string
 	for i := range s.Nodes {
 		// A node of the previous release does not report what it runs on.
@@ -67,8 +75,10 @@ func strictStep(s *report.Status) string {
 			virtual = append(virtual, n.Name)
 		}
 	}
-	volumes := volumeNames(s, func(v *report.VolumeStatus) bool { return !v.Strict })
-	if !s.DefaultStrict {
+	volumes := volumeNames(s, func(v *report.VolumeStatus) bool {
+		return !v.Strict && !slices.Contains(s.chosen.NotStrictVolumes, v.ID)
+	})
+	if !s.DefaultStrict && !s.chosen.NotStrict {
 		volumes = append([]string{"new volumes"}, volumes...)
 	}
 	if len(virtual) == 0 || len(volumes) == 0 {
@@ -79,7 +89,7 @@ func strictStep(s *report.Status) string {
 		"clade volume default-strict off", membership.ShortList(virtual), membership.ShortList(volumes))
 }
 
-func whenFullStep(s *report.Status) string {
+func whenFullStep(s upgrading) string {
 	names := volumeNames(s, func(v *report.VolumeStatus) bool {
 		return v.Space != nil && !v.Space.Schedule.Off()
 	})
@@ -95,7 +105,7 @@ func whenFullStep(s *report.Status) string {
 		"deleted instead, afterwards give their schedules --when-full delete.", membership.ShortList(names))
 }
 
-func deletionStep(s *report.Status) string {
+func deletionStep(s upgrading) string {
 	names := volumeNames(s, func(v *report.VolumeStatus) bool { return v.Space != nil && v.Space.Snapshots > 0 })
 	if len(names) == 0 {
 		return ""

@@ -61,6 +61,7 @@ func TestUpgradeShowsOnlyTheStepsThatConcernTheCluster(t *testing.T) {
 			Volumes: []report.VolumeStatus{{Name: "db", Attached: []string{"db1", "db2"},
 				Space: &report.VolumeSpace{}}}}
 		edit(s)
+		stepsFor := func(s *report.Status) []string { return stepsFor(upgrading{Status: s}) }
 		if steps := stepsFor(s); len(steps) != min(1, len(want)) || !strings.Contains(strings.Join(steps, ""), want) {
 			t.Errorf("the steps are %q, want one about %q", steps, want)
 		}

@@ -23,7 +23,8 @@ func volumeAttachCommand(env *commandEnv) *cobra.Command {
 		Use: "attach VOLUME HOST...", Short: "Allow hosts to use a volume", Args: hostArgs(&c.Everybody),
 		Long: `Allow hosts to discover and use a volume. Register hosts first with 'clade host add'.
 
-Attaching a further host while another one uses the volume needs --shared. That is for
+Attaching a further host while another one uses the volume needs --shared. A host uses it
+from its first access until it is detached, also while it is idle or off. --shared is for
 hosts that coordinate their writes, as with a cluster file system or Pacemaker. A volume
 that has had --shared or several hosts stays shared, until an attach with --exclusive.
 

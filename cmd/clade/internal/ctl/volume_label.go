@@ -9,15 +9,19 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cmd/clade/internal/cli"
 )
 
 func volumeLabelCommand(env *commandEnv) *cobra.Command {
+	var f confirmation
 	run := func(cmd *cobra.Command, args []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		labels, err := parseLabels(cmd, args[1:])
 		if err == nil && len(labels) > 0 {
-			if err = env.node.volumes().update(cmd.Context(), v, api.VolumeUpdate{Labels: labels}); err == nil {
+			if err = f.attempt(cmd, env.node, func(c *client.Client) error {
+				return errorOf(c.UpdateVolume(cmd.Context(), byID(v), api.VolumeUpdate{Labels: labels}))
+			}); err == nil {
 				v, err = env.node.volumes().changed(cmd.Context(), v)
 			}
 		}
@@ -28,15 +32,15 @@ func volumeLabelCommand(env *commandEnv) *cobra.Command {
 			fmt.Fprintf(w, "labels of volume %s: %s\n", named(v), cmp.Or(v.Labels.String(), "none"))
 		})
 	}
-	return cli.ExitByCode(&cobra.Command{
+	return cli.ExitByCode(f.addYes(&cobra.Command{
 		Use: "label VOLUME [KEY=VALUE...]", Short: "Set, remove or show the labels of a volume",
 		Args: cli.Args(cobra.MinimumNArgs(1)),
 		Long: `Set, remove or show the labels of a volume. An empty value removes a label.
 
-The commands list, delete and flatten select volumes with --label.`,
+Schedules, and the commands list, delete and flatten, select volumes with --label.`,
 		Example: "  clade volume label vm1 env=test owner=",
 		RunE:    about(env, findVolume, run),
-	})
+	}))
 }
 
 func parseLabels(cmd *cobra.Command, terms []string) (map[string]string, error) {

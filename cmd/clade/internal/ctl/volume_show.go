@@ -119,7 +119,7 @@ func printVolumeSpace(line fieldPrinter, v *report.VolumeStatus) {
 		if r.Shrinking != nil {
 			line("", "it %s", r.Shrinking.Text())
 		}
-		line("snapshots", "%d; the volume %s%s", r.Snapshots, service.ScheduleText(r.Schedule), rulesText(v))
+		line("snapshots", "%d; the volume %s%s", r.Snapshots, service.ScheduleText(r.Schedule), volumeRulesText(v))
 		printFragmentation(line, v)
 	}
 }
