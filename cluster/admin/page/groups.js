@@ -261,7 +261,7 @@ const deleteGroup = (g) =>
     text: "This cannot be undone.",
     cli: () => clade("group", "delete", g.name),
     run: async (_, dry) => {
-      const result = await request("DELETE", of(g), { query: { dry_run: dry } });
+      const result = await request("DELETE", of(g), { query: { dry_run: dry, delete_snapshots: true } });
       if (!dry) location.hash = "#/groups";
       return result;
     },
