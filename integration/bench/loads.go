@@ -124,6 +124,9 @@ func fromDisk(r *bench.Result) bool { return r.DiskReadPerIO >= float64(r.SizeBy
 // span returns the part of the volume that the load uses. A stream from disk has to outlast the
 // measurement.
 func (l *load) span(s *site) uint64 {
+	if s.contents.cached {
+		return filledCacheBytes / 8
+	}
 	if s.contents.aged || s.contents.whole || (l.cold && l.large) {
 		return s.lab.Spec.SizeBytes
 	}

@@ -12,6 +12,8 @@
 //	bench overload    capped disks, under up to four times their capacity (overload.go)
 //	bench stalls      how long each fault of a volume's owner stalls a host (stalls.go)
 //	bench quiet       two builds with many lightly used volumes on many disks (quiet.go)
+//	bench strict      strict and plain reads, on few and on many disks (strict.go)
+//	bench template    clones of a template; imports, restores, receives and flattens (template.go)
 //
 // All of them fill one record (record.go), which report.go renders. docs/dev/performance.md
 // explains the figures.
@@ -25,6 +27,7 @@ import (
 	"flag"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"os/signal"
 	"path/filepath"
@@ -68,7 +71,7 @@ var benchmarks = map[string]*benchmark{
 	"compare": &compareBenchmark, "manual": &manualBenchmark, "thin": &thinBenchmark,
 	"attachments": &attachmentsBenchmark, "aged": &agedBenchmark, "slowed": &slowedBenchmark,
 	"recovery": &recoveryBenchmark, "overload": &overloadBenchmark, "stalls": &stallsBenchmark,
-	"quiet": &quietBenchmark,
+	"quiet": &quietBenchmark, "strict": &strictBenchmark, "template": &templateBenchmark,
 }
 
 // bencher is one run of a benchmark.
@@ -99,6 +102,7 @@ type setup struct {
 	noRestart  bool
 	nvme, thin bool
 	degraded   bool
+	strict     bool
 	cacheMiB   int64
 }
 
@@ -135,6 +139,9 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	b.setup.sizeMiB = cmp.Or(kind.sizeMiB, volumeBytes/mib)
 	f.IntVar(&b.setup.slowdown, "slowdown", 10, "factor by which the benchmark slowed stretches each turn")
 	f.BoolVar(&b.setup.noRestart, "no-restart", false, "empty the caches with a handoff, which is quicker")
+	if kind != &strictBenchmark {
+		f.BoolVar(&b.setup.strict, "strict", false, "use strict volumes, as nodes in virtual machines do by default")
+	}
 	if kind == &compareBenchmark {
 		f.BoolVar(&b.setup.nvme, "nvme", false, "use NVMe/TCP instead of AoE")
 		f.BoolVar(&b.setup.thin, "thin", false, "use thin volumes")
@@ -225,6 +232,11 @@ func (b *bencher) session(ctx context.Context, root string, kind *benchmark) (er
 	}
 	if args := b.hardware.HardwareArgs(); args != "" {
 		b.Machine += " Clade's labs, but no other targets, ran with" + args + "."
+	}
+	if b.setup.strict {
+		b.Machine += " All volumes were strict."
+	} else if kind != &strictBenchmark {
+		b.Machine += " No volume was strict."
 	}
 	kind.measure(b, ctx)
 	b.Machine += fmt.Sprintf(" Rounds: %d, in %.1f minutes.", b.rounds, time.Since(b.began).Minutes())
@@ -327,4 +339,27 @@ func byTurns[T any](round int, a, b T) []T {
 		return []T{b, a}
 	}
 	return []T{a, b}
+}
+
+// builds returns the measured program, and the baseline if there is one.
+func (b *bencher) builds() []string {
+	if b.against == "" {
+		return []string{b.binary}
+	}
+	return []string{b.binary, b.against}
+}
+
+// pair has one figure of each build.
+type pair struct{ current, baseline float64 }
+
+// measureByTurns measures subjects that are listed like builds. Without a baseline, its figure is
+// NaN.
+func measureByTurns[T any](round int, subjects []T, measure func(T) (float64, error)) (_ pair, err error) {
+	figures := []float64{math.NaN(), math.NaN()}
+	for _, i := range byTurns(round, 0, 1) {
+		if i < len(subjects) && err == nil {
+			figures[i], err = measure(subjects[i])
+		}
+	}
+	return pair{figures[0], figures[1]}, err
 }

@@ -45,6 +45,7 @@ type site struct {
 type contents struct {
 	filled    uint64 // bytes at the start of the volume that have been written
 	whole     bool   // all loads use the whole volume
+	cached    bool   // loads use only as much as a small cache holds
 	aged      bool   // it is aged before each round
 	snapshots int    // taken for that
 }
@@ -195,12 +196,17 @@ func (b *bencher) startLab(ctx context.Context, row string, spec lab.Spec) (*sit
 	spec.Name = fmt.Sprintf("b%d-%d", os.Getpid(), b.labs)
 	spec.Dir = filepath.Join(cmp.Or(spec.Dir, b.dir), spec.Name)
 	spec.Binary, spec.Held = cmp.Or(spec.Binary, b.binary), true
-	l, err := lab.Up(ctx, spec.WithHardwareOf(b.hardware), nil)
+	spec = spec.WithHardwareOf(b.hardware)
+	spec.NotStrict = true // the default depends on the machine and on the release
+	l, err := lab.Up(ctx, spec, nil)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", row, err)
 	}
 	s := &site{row: row, netns: l.InitiatorNamespace(), down: l.Down, lab: l}
-	if err := s.look(ctx); err != nil {
+	if err = s.look(ctx); err == nil && b.setup.strict {
+		err = s.setStrict(ctx, true)
+	}
+	if err != nil {
 		return nil, errors.Join(fmt.Errorf("%s: %w", row, err), l.Down())
 	}
 	return s, nil

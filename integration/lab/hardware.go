@@ -67,7 +67,7 @@ func (s *Spec) HardwareFlags(f *pflag.FlagSet) {
 // WithHardwareOf returns s with the choices that HardwareFlags has stored in another Spec.
 func (s Spec) WithHardwareOf(chosen Spec) Spec {
 	chosen.Loop, chosen.CacheBytes = s.Loop, s.CacheBytes // no flag chooses them
-	chosen.CloudDisks = s.CloudDisks
+	chosen.CloudDisks, chosen.ExtentBytes = s.CloudDisks, cmp.Or(chosen.ExtentBytes, s.ExtentBytes)
 	s.Hardware = chosen.Hardware
 	s.DiskBytes = cmp.Or(chosen.DiskBytes, s.DiskBytes)
 	if chosen.Disks != 1 {
