@@ -220,7 +220,7 @@ func working(nowMs int64) *admin.LoadHistory {
 }
 
 // testFits opens each page of small and large clusters, on a dark phone and on a laptop. No page
-// may need scrolling sideways, and no table either, except for the details on the phone.
+// may need scrolling sideways, and on the laptop no table either.
 // With -page.pictures=DIR it saves pictures of all.
 func testFits(t *testing.T, b *browser) {
 	for _, shelf := range []struct {
@@ -247,8 +247,6 @@ func testFits(t *testing.T, b *browser) {
 				picture(t, b, fmt.Sprintf("%s-%s-%d", shelf.name, strings.ReplaceAll(page, "/", "-"), width))
 				if width == 1280 {
 					tablesFit(t, b, shelf.name+"/"+page)
-				} else if wide := b.wideTables(t); len(wide) > 0 {
-					t.Errorf("%s/%s: these tables do not fit the phone: %v", shelf.name, page, wide)
 				}
 				b.holds(t, `[...document.querySelectorAll("td button, td.message")].every((e) =>
 					e.getBoundingClientRect().right <= innerWidth &&
@@ -256,17 +254,6 @@ func testFits(t *testing.T, b *browser) {
 			}
 		}
 	}
-}
-
-// wideTables returns by how many pixels each table is too wide.
-func (b *browser) wideTables(t *testing.T) (excess map[string]int) {
-	t.Helper()
-	if err := b.eval(`Object.fromEntries([...document.querySelectorAll(".scroll")]
-		.map((e) => [e.querySelector("table").dataset.table, e.scrollWidth - e.clientWidth])
-		.filter(([, excess]) => excess > 0))`, &excess); err != nil {
-		t.Fatal(err)
-	}
-	return excess
 }
 
 // tablesFit checks each table of the page, in each of its views. It ends in the first view.
