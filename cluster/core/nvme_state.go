@@ -19,8 +19,6 @@ type nvmeView struct {
 	bytes uint64
 	owner bool
 	epoch raid.Epoch
-
-	featureLevel int
 }
 
 // NVMeListener is one of a node's configured addresses.
@@ -120,7 +118,6 @@ func (x *nvmeFront) followVolume(v *volume, term raid.Term) {
 		return
 	}
 	v.nvme.known = true
-	v.nvme.featureLevel = x.out.group.State().FeatureLevel
 	v.nvme.bytes = v.BackedUpBytes()
 	// A released volume keeps its owner until the takeover, which often is by the same node.
 	v.nvme.owner = c.Data.Owner == x.out.self && c.Data.OwnerTerm == term && !x.standsBy(v, was.owner)
@@ -161,8 +158,6 @@ func (w *nvmeView) describe(s *membership.State, hosts membership.Hosts) target.
 	out := target.Volume{ID: c.ID(), Origin: s.Cluster, Serial: c.Identity.Serial, Bytes: w.bytes, Thin: c.Thin(),
 		Rollbacks: c.Rollbacks(), Owner: w.owner, Epoch: w.epoch, Name: c.Name, Address: s.Addresses().Text(c.Slot)}
 	out.Physical4K = c.Identity.Physical4K
-	out.Reservations = membership.CapReservations.At(w.featureLevel)
-	out.Fencing = membership.CapFenceEvidence.At(w.featureLevel)
 	out.Fence = uint64(len(c.Control.Mask) + len(c.Control.Reserved))
 	for _, attached := range c.Access.Hosts {
 		h := hosts.Named(attached.Name)

@@ -167,11 +167,8 @@ func (p *nvmePath) mustRead(lba uint64, fill byte) {
 }
 
 // nvmeLab has a thin volume of 8 MiB, with one host of each protocol.
-func nvmeLab(t *testing.T) (l *lab, vol raid.VolumeID, aoeHost *station) { return nvmeLabAt(t, 0) }
-
-func nvmeLabAt(t *testing.T, level int) (l *lab, vol raid.VolumeID, aoeHost *station) {
+func nvmeLab(t *testing.T) (l *lab, vol raid.VolumeID, aoeHost *station) {
 	l = newLab(t, 3)
-	l.level = level
 	l.nvme = map[target.ConnID]*nvmeQueue{}
 	l.found()
 	vol = l.createThin(1, 8<<20)

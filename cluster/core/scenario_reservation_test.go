@@ -284,12 +284,9 @@ func TestADemotionClearsTheReservation(t *testing.T) {
 	}
 }
 
-func TestReservationsNeedTheirFeatureLevelAndNoAoEHost(t *testing.T) {
-	l, vol, _ := nvmeLabAt(t, int(membership.CapReservations)-1)
+func TestReservationsNeedAVolumeWithoutAoEHosts(t *testing.T) {
+	l, vol, _ := nvmeLab(t)
 	p := l.server(1).path(vol)
-	p.expect(p.register(1), nvme.InvalidOpcode)
-	l.must(1, &membership.SetFeatureLevel{Level: int(membership.CapReservations)})
-	l.pass(10 * ms)
 	p.expect(p.register(1), nvme.ReservationConflict)
 	l.must(1, detach(vol, "h1"))
 	p.expect(p.register(1), nvme.Success)

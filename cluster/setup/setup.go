@@ -186,7 +186,7 @@ func create(opt InitOptions, cfg config.Config) (*Prepared, error) {
 	if err := saveChoices(opt.Dir, chosen); err != nil {
 		return nil, err
 	}
-	return out, savePrepared(opt.Dir, cfg, id, out.paths(), membership.MaxFeatureLevel,
+	return out, savePrepared(opt.Dir, cfg, id, out.paths(),
 		[]membership.KeyOf{{Node: id.Node, Public: keys.Own().Public}})
 }
 
@@ -216,11 +216,10 @@ func (f *founder) proposeSettings(opt *InitOptions) (err error) {
 }
 
 // savePrepared writes the files that Start reads. The identity comes last, since it turns the directory into a node's.
-func savePrepared(dir string, cfg config.Config, id datadir.Identity, paths []string, level int,
-	keys []membership.KeyOf) error {
+func savePrepared(dir string, cfg config.Config, id datadir.Identity, paths []string, keys []membership.KeyOf) error {
 	err := os.Rename(filepath.Join(dir, keptConfigFile), filepath.Join(dir, datadir.ConfigFile))
 	if errors.Is(err, fs.ErrNotExist) {
-		err = config.SaveAt(dir, cfg, level)
+		err = config.Save(dir, cfg)
 	}
 	if err != nil {
 		return err
@@ -556,7 +555,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 		return nil, err
 	}
 	out.Identity = id
-	return out, savePrepared(opt.Dir, cfg, id, out.paths(), j.FeatureLevel, j.Keys)
+	return out, savePrepared(opt.Dir, cfg, id, out.paths(), j.Keys)
 }
 
 // askBeforeJoin asks about the cluster, and about the node that this machine may replace.

@@ -8,7 +8,6 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
-	"clade/membership"
 	"clade/raid"
 	"clade/raid/blockmap"
 )
@@ -89,11 +88,6 @@ func (s *Status) WentBackText(b *WentBack) string {
 	return text
 }
 
-// mayChooseData reports whether an operator has other choices than to restore the machines again.
-func (s *Status) mayChooseData(b *WentBack) bool {
-	return b != nil && (b.Forked() || len(b.Awaited) > 0 || membership.CapCommitFloors.At(s.FeatureLevel))
-}
-
 // wentBackProblems groups the volumes whose disks are in the same situation, under the time that is
 // closest to that of the images.
 func (s *Status) wentBackProblems(volumes []*VolumeStatus) {
@@ -136,17 +130,10 @@ func (s *Status) wentBackProblem(v *VolumeStatus) *Problem { return s.wentBackPr
 func (s *Status) wentBackProblemFor(v *VolumeStatus, withOthers bool) *Problem {
 	b := v.WentBack
 	force := func(flag string) string {
-		command := refusal.Command("volume", "force", v.Address, flag)
 		if withOthers {
-			command = refusal.Command("volume", "force", "--all", flag)
+			return refusal.Command("volume", "force", "--all", flag)
 		}
-		switch {
-		case membership.CapCommitFloors.At(s.FeatureLevel):
-			return command
-		case slices.ContainsFunc(s.Nodes, func(x NodeStatus) bool { return x.State == "down" }):
-			return "start or replace the nodes that are down, then clade upgrade finish, then " + command
-		}
-		return "clade upgrade finish, then " + command
+		return refusal.Command("volume", "force", v.Address, flag)
 	}
 	do := undoRestore
 	fallback := "the newer data is lost permanently, as after a power cut, to continue with the older data: " +

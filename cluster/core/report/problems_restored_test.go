@@ -9,20 +9,6 @@ import (
 	"clade/raid"
 )
 
-// clade upgrade finish is refused while a node is down.
-func TestAcceptingAnImageDuringAnUpgradeNeedsAllNodes(t *testing.T) {
-	for state, want := range map[string]string{
-		"up":   "older data: clade upgrade finish, then clade volume force e7.1 --old-data",
-		"down": "older data: start or replace the nodes that are down, then clade upgrade finish, then",
-	} {
-		s := Status{FeatureLevel: int(membership.CapCommitFloors) - 1, Nodes: []NodeStatus{{State: state}}}
-		back := &WentBack{Disks: raid.DiskSet{2}, Awaited: raid.DiskSet{1}}
-		if p := s.wentBackProblem(&VolumeStatus{Address: "e7.1", WentBack: back}); !strings.Contains(p.Do, want) {
-			t.Errorf("%s: %q", state, p.Do)
-		}
-	}
-}
-
 // Images that predate a migration lack the volume, so its owner cannot tell that they are old.
 func TestAVolumeThatItsOwnerCannotServeMayBeOnRestoredDisks(t *testing.T) {
 	for why, advised := range map[string]bool{"": false, "too few disks have answered": true} {
@@ -73,15 +59,6 @@ func TestDisksThatWentBackInTime(t *testing.T) {
 			w.goBack(1, 2)
 			w.kill(3)
 		}, "[volume-1 urgent]|bring back disk 3 (n3)"},
-		{"old data cannot be chosen before floors exist", func(w *scene) {
-			w.goBack(1, 2, 3)
-			w.below(membership.CapCommitFloors)
-		}, "restore all machines once more|!force"},
-		{"current data is awaited before floors exist", func(w *scene) {
-			w.goBack(1, 2)
-			w.kill(3)
-			w.below(membership.CapCommitFloors)
-		}, "bring back disk 3"},
 		{"a dead node's finding", func(w *scene) {
 			w.stall(1)
 			w.said(4).Volumes = []wire.VolumeReport{{Vol: 1, Behind: raid.DiskSet{2}}}
@@ -95,7 +72,6 @@ func TestDisksThatWentBackInTime(t *testing.T) {
 			w.stall(1)
 			w.report(1).Fork = raid.Fork{Disk: 1, Epoch: 1}
 			w.vol(1).Data.Members[0].FloorMs = 5 * 3600_000
-			w.below(membership.CapCommitFloors)
 		}, "the data of about|05:00|disk 1 (n1) has newer writes|force e7.1 --dry-run|!--old-data"},
 		{"one command for several volumes, but not for a fork", func(w *scene) {
 			w.another()

@@ -20,7 +20,7 @@ func (w *View) volumeProblems(out *Status) {
 		if w.State.Volumes[i].Resting() {
 			continue // restProblems reports it
 		}
-		if v := &out.Volumes[i]; out.mayChooseData(v.WentBack) {
+		if v := &out.Volumes[i]; v.WentBack != nil {
 			wentBack = append(wentBack, v)
 		} else {
 			out.volumeProblem(v)

@@ -47,11 +47,6 @@ func (m *Manager) mayInherit(ctx context.Context, d raid.DiskID, dev device.Devi
 	if err != nil {
 		return nil, err
 	}
-	if !s.Has(membership.CapMigration) {
-		return nil, refusal.New(fmt.Sprintf("when all nodes run the new release: clade upgrade finish; "+
-			"or accept reduced redundancy until then: clade disk detach %d", d),
-			"disk %d is still working, and its data cannot be migrated before the upgrade is finished", d)
-	}
 	c := &membership.DiskEvacuate{Disk: d, Remove: true}
 	if row := s.Disk(d); row != nil {
 		c.Gen = row.AttachGen

@@ -6,7 +6,6 @@
 package config
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -263,20 +262,10 @@ func (c *Config) validateTiming(bad func(key, format string, args ...any)) {
 }
 
 // Save writes config.toml of a new data directory.
-func Save(dir string, c Config) error { return SaveAt(dir, c, membership.MaxFeatureLevel) }
-
-// SaveAt is Save for a cluster at a feature level. Below CapKeys, the node may be downgraded to a
-// release that knows neither days nor "never".
-func SaveAt(dir string, c Config, level int) error {
+func Save(dir string, c Config) error {
 	raw, err := toml.Marshal(c.Lasting())
 	if err != nil {
 		return fmt.Errorf("configuration: %w", err)
 	}
-	c.eachKey(func(key string, field any) {
-		if d, ok := field.(*Duration); ok && !membership.CapKeys.At(level) {
-			line := strings.TrimPrefix(key, "timing.") + " = '%s'"
-			raw = bytes.Replace(raw, fmt.Appendf(nil, line, *d), fmt.Appendf(nil, line, time.Duration(*d)), 1)
-		}
-	})
 	return datadir.WriteDurably(filepath.Join(dir, datadir.ConfigFile), raw)
 }

@@ -2,7 +2,6 @@ package config
 
 import (
 	"errors"
-	"os"
 	"reflect"
 	"slices"
 	"strings"
@@ -152,18 +151,6 @@ func TestValuesAsPeopleWriteThem(t *testing.T) {
 	} {
 		if _, err := parse([]byte(text)); err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "struct") {
 			t.Errorf("%s: %v; want %q", text, err, want)
-		}
-	}
-}
-
-func TestDurationsAreSavedAsTheClusterCanReadThem(t *testing.T) {
-	for level, want := range map[int]string{6: "scrub = '336h0m0s'", 7: "scrub = '14d'"} {
-		dir := t.TempDir()
-		if err := SaveAt(dir, Config{}.WithDefaults(), level); err != nil {
-			t.Fatal(err)
-		}
-		if raw, err := os.ReadFile(dir + "/config.toml"); !strings.Contains(string(raw), want) {
-			t.Errorf("level %d: %v\n%s", level, err, raw)
 		}
 	}
 }

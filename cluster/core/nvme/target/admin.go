@@ -109,14 +109,14 @@ func (t *Target) identity(c *controller) nvme.Controller {
 		return nvme.Controller{ID: c.id, Subsystem: nvme.DiscoveryNQN, Serial: hex.EncodeToString(t.cfg.Cluster[:8])}
 	}
 	return nvme.Controller{ID: c.id, Subsystem: s.nqn, Serial: s.volume.Serial, Discard: s.volume.Thin,
-		Reservations: s.volume.Reservations}
+		Reservations: true}
 }
 
 func (t *Target) namespace(c *controller) nvme.Namespace {
 	v := c.subsystem.volume
 	return nvme.Namespace{Blocks: v.Bytes / nvme.BlockBytes, GUID: NGUID(v.Origin, v.ID), Discard: v.Thin,
 		UsedBlocks: min(t.node.Usage(v.ID).AllocatedBytes, v.Bytes) / nvme.BlockBytes, Physical4K: v.Physical4K,
-		Reservations: v.Reservations}
+		Reservations: true}
 }
 
 func (t *Target) getLog(c *controller, cmd *nvme.Command) {

@@ -63,7 +63,8 @@ func TestADiscoveryControllerHasNoVolume(t *testing.T) {
 
 func TestIdentifyDescribesTheVolume(t *testing.T) {
 	w, p := granted(t)
-	controller := nvme.Controller{ID: p.ioConnect.Controller, Subsystem: w.NQN(web1), Serial: "test", Discard: true}
+	controller := nvme.Controller{ID: p.ioConnect.Controller, Subsystem: w.NQN(web1), Serial: "test", Discard: true,
+		Reservations: true}
 	namespace := nvme.Namespace{GUID: target.NGUID(w.Volume.Origin, w.Volume.ID)}
 	for name, c := range map[string]struct {
 		command nvme.Command

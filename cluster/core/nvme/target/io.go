@@ -116,9 +116,7 @@ func decodeIO(c *controller, entry *nvme.Command, data []byte) (r Request, statu
 		r = Request{Op: OpWrite, Zeros: true, Allocate: !entry.Deallocates()}
 	case op == nvme.OpDataset && v.Thin:
 		return Request{Op: OpWrite, Zeros: true}, nvme.Success
-	case entry.IsFencing() && !v.Fencing:
-		return r, nvme.InvalidOpcode
-	case entry.IsReservation() && v.Reservations:
+	case entry.IsReservation():
 		return decodeReservation(c, entry, data)
 	default:
 		return r, nvme.InvalidOpcode

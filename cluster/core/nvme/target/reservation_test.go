@@ -10,10 +10,9 @@ import (
 	"clade/membership"
 )
 
-// registered is like granted, for a volume with reservations at which the host has a key.
+// registered is like granted, for a volume at which the host has a key.
 func registered(t *testing.T) (*world, *path) {
 	w, p := granted(t)
-	w.Volume.Reservations, w.Volume.Fencing = true, true
 	w.Volume.Attachments[0].Registered = true
 	w.Publish()
 	return w, p
@@ -23,24 +22,11 @@ func (p *path) sendReservation(action membership.ReservationAction) uint16 {
 	return p.io.send(nvme.NewReservation(membership.ReservationRequest{Action: action, Key: 1}))
 }
 
-func TestReservationCommandsWorkOnlyWhereTheyAreOffered(t *testing.T) {
-	for name, c := range map[string]struct {
-		reservations, fencing bool
-		acquire, join         error
-	}{
-		"neither":           {false, false, nvme.InvalidOpcode, nvme.InvalidOpcode},
-		"only reservations": {true, false, nil, nvme.InvalidOpcode},
-		"both":              {true, true, nil, nil},
-	} {
-		t.Run(name, func(t *testing.T) {
-			w, p := granted(t)
-			w.Volume.Reservations, w.Volume.Fencing = c.reservations, c.fencing
-			w.Publish()
-			p.io.expect(p.sendReservation(membership.ReservationAcquire), c.acquire)
-			p.io.expect(p.sendReservation(membership.ReservationJoin), c.join)
-			p.io.expect(p.io.send(nvme.NewIO(0x0C, firstSector), nil), nvme.InvalidOpcode) // Verify
-		})
-	}
+func TestReservationCommandsAreOffered(t *testing.T) {
+	_, p := granted(t)
+	p.io.expect(p.sendReservation(membership.ReservationAcquire), nil)
+	p.io.expect(p.sendReservation(membership.ReservationJoin), nil)
+	p.io.expect(p.io.send(nvme.NewIO(0x0C, firstSector), nil), nvme.InvalidOpcode) // Verify
 }
 
 // A late Register would undo a fence.

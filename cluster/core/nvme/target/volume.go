@@ -21,9 +21,7 @@ type Volume struct {
 	Thin      bool
 	Rollbacks uint32
 
-	Physical4K   bool
-	Reservations bool // hosts may use NVMe reservations
-	Fencing      bool // and the commands of the fence agent
+	Physical4K bool
 
 	// Fence changes with whatever can exclude an attached host: an AoE mask or reservation.
 	Fence uint64
