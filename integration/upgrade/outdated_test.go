@@ -1,9 +1,12 @@
 package upgrade
 
 import (
+	"bytes"
+	"flag"
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"clade/integration/need"
 	"clade/membership"
@@ -66,6 +69,60 @@ func TestAnOutdatedClusterContinuesWithoutALostNode(t *testing.T) {
 			n4.await(now, "up", func(s *status) bool { return s.up() == 3 })
 			n4.must(now, "disk", "replace", "1", "/srv/n4.disk", "--size", "128MiB", "--yes")
 			n2.must(now, "node", "remove", "n1", "--yes")
+			s.awaitAll(now)
+			s.expectVolumes(now, c)
+		})
+	}
+}
+
+// The power fails at several moments between the return of the last node and the first I/O.
+func TestACrashDuringTheRaiseIsHarmless(t *testing.T) {
+	t.Parallel()
+	for _, c := range outdatedClusters() {
+		t.Run(c.name, func(t *testing.T) {
+			t.Parallel()
+			s, now := unpack(t, c), need.Clade(t)
+			for delay := 100 * time.Millisecond; delay < 2*time.Second; delay += delay / 2 {
+				for _, n := range s.nodes {
+					n.start(now)
+				}
+				time.Sleep(delay)
+				for _, n := range s.nodes {
+					s.must(n.proc.Process.Kill())
+				}
+				s.stop()
+			}
+			s.start(now)
+			s.expectVolumes(now, c)
+		})
+	}
+}
+
+var buildOutdated = flag.Bool("upgrade.outdated", false, "build and run releases that are too old for a rolling upgrade")
+
+// An operator has overlooked that these releases must be upgraded offline.
+func TestAnOutdatedNodeBesideNewOnesDamagesNothing(t *testing.T) {
+	if !*buildOutdated {
+		t.Skip("builds two more releases: -upgrade.outdated")
+	}
+	for _, c := range outdatedClusters() {
+		t.Run(c.name, func(t *testing.T) {
+			s, old, now := unpack(t, c), fromHistory(t, c.creator.program), need.Clade(t)
+			n1, n2, n3 := s.nodes[0], s.nodes[1], s.nodes[2]
+			s.start(old)
+			for _, n := range []*node{n1, n2} {
+				n.stop()
+				n.start(now)
+				n.await(now, "beside the old release", func(s *status) bool { return s.up() == 3 })
+				// Hosts may have to wait, but whatever they read is right.
+				want := storedPart("thick", false)
+				copy(want, storedPart("thick, overwritten", true))
+				if got, err := s.initiator(now, nil, "read", "e1.1", "--timeout", "3s"); err == nil && !bytes.Equal(got, want) {
+					t.Error("a host has read other data")
+				}
+			}
+			n3.stop()
+			n3.start(now)
 			s.awaitAll(now)
 			s.expectVolumes(now, c)
 		})
