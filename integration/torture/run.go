@@ -138,8 +138,9 @@ func newRun(cfg Config) (*run, error) {
 	s.VolatileCache = !s.BlockDevices // it would stand before all that a device does by itself
 	s.Slots, s.SizeBytes = max(s.Slots, loadedSlots+1), slotBytes
 	s.Loop.Offload = offload.Alternate
-	if cfg.LostCaches { // a disk must be copied within the lost seconds
-		*s = s.WithSmallDisks()
+	if cfg.LostCaches {
+		*s = s.WithSmallDisks() // a disk must be copied within the lost seconds
+		s.Loop.FullWaits = true
 	}
 	*s = s.WithDefaults()
 	r := &run{cfg: cfg, rnd: rand.New(rand.NewPCG(cfg.Seed, 2)), epochs: map[uint8]uint64{},

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/exec"
 	"strconv"
-	"time"
 
 	"clade/cluster/admin"
 )
@@ -20,15 +19,6 @@ const SocketBytesVariable = "CLADE_LAB_SOCKET_BYTES"
 func SocketBytesMax() int {
 	bytes, _ := strconv.Atoi(os.Getenv(SocketBytesVariable)) // not set outside of labs
 	return bytes
-}
-
-// DurableAfter returns daemon.Options.DurableAfter. A lab rehearses days in minutes, so its nodes
-// wait only briefly for their writes.
-func DurableAfter() time.Duration {
-	if os.Getenv(SpeedVariable) == "" {
-		return 0
-	}
-	return 50 * time.Millisecond
 }
 
 const (
