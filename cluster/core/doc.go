@@ -29,18 +29,19 @@
 //     concurrently, but Effects.Disk keeps its order for each disk, and Effects.Peers for each
 //     peer, also across calls. If B must follow A, the node emits B only after A's completion has
 //     come back as an input.
-//  3. Time enters only as nowNs, which is CLOCK_BOOTTIME and never decreases. Turn's nowNs must be
+//  3. Time enters only as nowNs, which is CLOCK_BOOTTIME. An input's may be old. Turn's must be
 //     read after the last input has returned, because Turn evaluates the serving rule (A.2) when
 //     all answers are complete. Frames that have not been sent by Effects.UntilNs are dropped.
 //     A driver that queues frames obeys Effects.Flush and calls Unsent: see package sendqueue.
-//  4. A connection to a peer delivers in order, or breaks. Messages may be lost only together with
-//     a PeerDown, which precedes the next PeerUp, and no message of the old connection arrives
-//     after it. A local disk answers in order.
+//  4. A connection to a peer delivers in order, or breaks; only control messages may overtake data.
+//     Messages may be lost only together with a PeerDown, which precedes the next PeerUp, and no
+//     message of the old connection arrives after it. A local disk answers in order, except reads.
 //  5. front.SANFrame.Data is valid only during the call. A PeerMessage belongs to the receiver of
 //     the call. Effects and everything they point to are valid until the next Turn. The messages
 //     and requests in them are immutable: those with Prepares until their disk has acknowledged
 //     them, and all others permanently.
-//  6. RaftStored and MetaStored say that a write is durable. A write that fails ends the process.
+//  6. RaftStored and MetaStored say that a write is durable; Raft's writes become so in order. A
+//     write that fails ends the process.
 //
 // docs/dev/architecture.md traces a write and an operator's command through the packages.
 //

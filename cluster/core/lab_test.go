@@ -376,7 +376,7 @@ func (b *box) ready() {
 		return
 	}
 	l, life := b.lab, b.life
-	r := *b.node.Turn(l.now)
+	r := *b.node.Turn(max(l.now, b.node.now)) // wakeUnaware turns the clock back for all nodes
 	if errors.Is(r.Stop, membership.ErrYielded) {
 		b.kill()
 		b.start(true)
@@ -440,7 +440,7 @@ func (b *box) send(to *box, m *wire.PeerMessage) {
 	}
 	frame := append(slices.Clone(head), slices.Concat(payload...)...)
 	to.input(func(now int64) {
-		if !slices.Contains(to.conns, b.id) {
+		if !slices.Contains(to.conns, b.id) || !to.node.peers.up(b.id) {
 			return
 		}
 		got, err := wiretest.Read(frame)

@@ -215,7 +215,7 @@ func TestANewLeaderDoesNotWaitForItsSilentPredecessor(t *testing.T) {
 		"it was heard until the election": {0, func(*rig) {}, 0},
 		"it has been silent":              {250 * ms, func(*rig) {}, 2},
 		"it is heard again":               {250 * ms, func(r *rig) { r.silent[2] = false; r.heartbeats() }, 0},
-		"it has connected again":          {250 * ms, func(r *rig) { r.n.PeerUp(r.now, 2) }, 0},
+		"it has connected again":          {250 * ms, func(r *rig) { r.disconnect(2, false); r.n.PeerUp(r.now, 2) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := following(t)

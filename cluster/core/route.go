@@ -8,16 +8,18 @@ import (
 	"clade/cluster/core/wire"
 	"clade/raid"
 	"clade/raid/owner"
+	"clade/raid/rule"
 )
 
 // PeerUp says that a peer is connected.
 func (n *Node) PeerUp(nowNs int64, id raid.NodeID) {
 	n.tick(nowNs)
-	i, ok := slices.BinarySearch(n.peers.conn, id)
-	if !ok {
-		n.peers.conn = slices.Insert(n.peers.conn, i, id)
-		n.front.Known.Peers = n.peers.conn
+	if !rule.Assert(!n.peers.up(id), "PeerDown precedes the next PeerUp") {
+		n.PeerDown(nowNs, id, false) // messages may have been lost, so the disks' streams must restart
 	}
+	i, _ := slices.BinarySearch(n.peers.conn, id)
+	n.peers.conn = slices.Insert(n.peers.conn, i, id)
+	n.front.Known.Peers = n.peers.conn
 	n.sendHistory(id)
 	n.vols.connected(n.now, n.group.State().DisksOf(id), true)
 	n.vols.alive(n.now, n.peers.alive(n.disks.open, n.group.State()))
@@ -210,6 +212,10 @@ func (n *Node) takeReply(r *raid.DiskReply) {
 // Peer takes a message from a connected peer.
 func (n *Node) Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage) {
 	n.tick(nowNs)
+	ordered := m.Request != nil || m.Reply != nil || m.Passed != nil // the rest may take any route
+	if ordered && !rule.Assert(n.peers.up(from), "no message follows its connection's PeerDown") {
+		return
+	}
 	if m.History != nil && m.Relay == nil {
 		n.compareHistory(from, m.History)
 		if m.History.WantsState {

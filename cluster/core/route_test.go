@@ -261,6 +261,7 @@ func TestAHaltedNodeTakesPartInNothing(t *testing.T) {
 
 func TestOnlyAMemberGetsTheState(t *testing.T) {
 	r := withFormerNode(t)
+	r.disconnect(3, false)
 	for _, id := range (nodes{3, 4, 5}) {
 		r.n.PeerUp(r.now, id)
 		h := r.n.History()

@@ -1,9 +1,17 @@
 package core
 
+import "clade/raid/rule"
+
+// clockErrorNs exceeds the error with which a driver derives CLOCK_BOOTTIME from another clock.
+const clockErrorNs = ms
+
 // Turn lets the node do what is due, and returns the effects since the last call. nowNs must have
 // been read after the last input returned: for every answer and announcement the serving rule of
 // A.2 is evaluated here, when its content is complete; nothing is checked after that.
 func (n *Node) Turn(nowNs int64) *Effects {
+	if !rule.Assert(nowNs >= n.now-clockErrorNs, "the clock is read after the last input") {
+		nowNs = n.now
+	}
 	n.tick(nowNs)
 	n.Frames(n.now, n.front.Begin(n.ready.last.sent.mayReuse()))
 	n.nvme.proposeBarrier()

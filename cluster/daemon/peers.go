@@ -18,6 +18,7 @@ import (
 
 	"clade/cluster/core"
 	"clade/cluster/core/report"
+	"clade/cluster/core/wire"
 	"clade/cluster/daemon/san"
 	"clade/cluster/local/clock"
 	"clade/cluster/mesh"
@@ -30,7 +31,7 @@ import (
 type peers struct {
 	self  raid.NodeID
 	mesh  *mesh.Mesh
-	node  *core.Node
+	node  peerNode
 	san   *san.SAN // its poller watches the connections that the core reads itself
 	log   *slog.Logger
 	beats *prometheus.HistogramVec // time between heartbeats, by peer
@@ -48,6 +49,16 @@ type peers struct {
 
 	adopted  uint64               // the members are those of this index, if it is not applied yet: see meet
 	obsolete map[string]time.Time // when obsolete nodes last tried to connect, by name
+}
+
+// peerNode is what peers needs of core.Node.
+type peerNode interface {
+	PeerUp(nowNs int64, id raid.NodeID)
+	Peer(nowNs int64, from raid.NodeID, m *wire.PeerMessage)
+	PeerDown(nowNs int64, id raid.NodeID, reset bool)
+	MeetHistory(nowNs int64, h *wire.History)
+	Divergence() *membership.Divergence
+	State() *membership.State
 }
 
 func newPeers(r *Runtime) *peers {

@@ -2,6 +2,7 @@ package mesh
 
 import (
 	"bytes"
+	"math/rand/v2"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -9,6 +10,7 @@ import (
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/core/wire"
+	"clade/integration/need"
 	"clade/raid"
 )
 
@@ -142,5 +144,49 @@ func TestTheCoreSendsOnlyRepliesWithinItsBudgetAndTheWindow(t *testing.T) {
 		if conn.Flush(&left); (left < c.budget) != c.want {
 			t.Errorf("%s: the core has sent %d bytes itself", name, c.budget-left)
 		}
+	}
+}
+
+// The core and the writer send by turns, and the peer pauses, so that either leaves a rest.
+func TestEachLaneKeepsItsOrderWhoeverSends(t *testing.T) {
+	conn, received := directConn(t)
+	rng := rand.New(rand.NewPCG(need.Seed(t), 0))
+	var data, control int
+	arrived := func(items []any) bool { return len(messages(items)) == data+control }
+	for range 20 { // the peer consumes nothing, so all has to fit its inbox
+		received.mu.Lock()
+		for range 1 + rng.IntN(8) {
+			for range 1 + rng.IntN(3) {
+				if rng.IntN(3) == 0 {
+					control++
+					conn.Add(ack(control))
+					continue
+				}
+				data++
+				m := lentReplies(1, []int{1, 1, 16, 96}[rng.IntN(4)], new(atomic.Int64))[0]
+				m.Reply.ID = uint64(data)
+				conn.Add(m)
+			}
+			if rng.IntN(4) == 0 {
+				conn.WakeWriter()
+			} else {
+				conn.Flush(new(rng.IntN(TurnReplyBytes)))
+			}
+		}
+		received.mu.Unlock()
+		if rng.IntN(2) == 0 { // the writer becomes idle
+			received.until(t, "all so far", arrived)
+		}
+	}
+	var replies, acks []uint64
+	for _, m := range messages(received.until(t, "all", arrived)) {
+		if m.Reply != nil {
+			replies = append(replies, m.Reply.ID)
+		} else {
+			acks = append(acks, m.HeartbeatAck.ID)
+		}
+	}
+	if !slices.IsSorted(replies) || !slices.IsSorted(acks) {
+		t.Errorf("data has arrived as %v, and control messages as %v", replies, acks)
 	}
 }

@@ -296,7 +296,7 @@ func (h *host) freeze(ns int64, lost bool) {
 	}
 	h.w.cutAll(h.index, true)
 	h.w.sched.after(ns, func() {
-		if lost && h.frozen {
+		if lost && h.frozen && (h.proc == nil || h.proc == p) { // a new process has seen the time pass
 			h.clock.fromNs, h.clock.baseNs = h.w.sched.nowNs, local
 		}
 		h.thaw()

@@ -12,6 +12,7 @@ import (
 
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/rule"
 )
 
 // Defaults of Options, and fixed limits.
@@ -480,6 +481,11 @@ func (g *Group) Unreachable(n raid.NodeID) {
 
 // Stored says that all StorageWrites up to seq are durable.
 func (g *Group) Stored(seq uint64) {
+	begun := g.queue.writes[:g.queue.taken]
+	awaited := len(begun) > 0 && begun[0].Seq <= seq && seq <= begun[len(begun)-1].Seq
+	if !rule.Assert(awaited, "Raft's writes become durable in order") {
+		return
+	}
 	if g.Replacing() && seq >= g.queue.replacedAt {
 		g.stop = membership.ErrYielded
 	}
