@@ -264,6 +264,12 @@ func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule
 	if x, err = checkSchedule(x, st.Cluster.FeatureLevel); err != nil {
 		return nil, err
 	}
+	preview := func() (*api.Result, error) { return s.PreviewSchedule(ctx, api.VolumeByID(uint64(v.ID)), x) }
+	if !wire.Schedule(x).Off() || (v.Space != nil && v.Space.Ruled != nil) { // otherwise all snapshots stay
+		if err := checkLoss(ctx, preview); err != nil {
+			return nil, err
+		}
+	}
 	q := wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: new(wire.Schedule(x))}
 	if _, err := s.cluster.askOwner(ctx, v, q); err != nil {
 		return nil, err

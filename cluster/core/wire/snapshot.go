@@ -156,7 +156,6 @@ type PoolReport struct {
 	DayBytes  uint64   `json:",omitempty"` // recent daily growth of the space in use
 	LostBytes uint64   `json:",omitempty"` // unreadable, because a salvage has lost a part of the map
 	Snapshots int      `json:",omitempty"`
-	Scheduled int      `json:",omitempty"` // of these
 	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken that is not temporary
 	Schedule  Schedule `json:",omitzero"`
 	Deleting  bool     `json:",omitempty"` // deleted snapshots still take space
