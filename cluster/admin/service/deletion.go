@@ -15,6 +15,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
+	"clade/raid"
 )
 
 // DeleteVolume deletes a volume with its snapshots, or moves it to the trash.
@@ -35,13 +36,8 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 	if err := s.checkLeavesGroups(ctx, v, result); err != nil {
 		return nil, err
 	}
-	if opt.DeleteSnapshots {
-		ctx = WithConfirmation(ctx, true)
-	}
-	if v.Group != "" { // its label may select the whole group
-		if err := s.checkRetention(ctx, st, c, result); err != nil {
-			return nil, err
-		}
+	if err := s.checkGroupRetention(ctx, st, v, opt, result); err != nil {
+		return nil, err
 	}
 	if !opt.DeleteSnapshots && !opt.Purge && membership.CapKeepsSnapshots.At(st.Cluster.FeatureLevel) {
 		if err := s.checkNoManualSnapshots(ctx, v); err != nil {
@@ -70,6 +66,23 @@ func (s *Service) DeleteVolume(ctx context.Context, name string, opt api.DeleteO
 		return nil, fail(api.CodeNoAnswer, "ask another node", "volume %s is deleted, but this node lists it", v.Name)
 	}
 	return result, err
+}
+
+// checkGroupRetention covers the other members of a group that the volume's label selects.
+func (s *Service) checkGroupRetention(ctx context.Context, st *Status, v *report.VolumeStatus, opt api.DeleteOptions,
+	result *api.Result) error {
+	g := first(st.Cluster.Groups, func(g *api.Group) bool { return g.Name == v.Group })
+	if g == nil {
+		return nil
+	}
+	if opt.DeleteSnapshots {
+		ctx = WithConfirmation(ctx, true)
+	}
+	others := *st
+	others.Cluster.Volumes = slices.DeleteFunc(slices.Clone(st.Cluster.Volumes),
+		func(x report.VolumeStatus) bool { return x.ID == v.ID })
+	leaves := &membership.GroupRemove{Group: membership.GroupID(g.ID), Volumes: []raid.VolumeID{v.ID}}
+	return s.checkRetention(ctx, &others, leaves, result)
 }
 
 // discard deletes a volume that a failed request has just created, and any snapshot copied to it.
