@@ -135,6 +135,8 @@ type box struct {
 	logDelayNs int64 // until it learns that a write of its log is durable
 
 	loses func(*wire.PeerMessage) bool // sees what it sends, and says which messages are lost; nil: none
+
+	stored storedWrite
 }
 
 // formerLevel is the feature level of the last release that does not say which hosts use its volumes.
@@ -469,7 +471,7 @@ func (b *box) store(r *Effects) {
 	}
 	if len(r.Raft) > 0 {
 		seq := r.Raft[len(r.Raft)-1].Seq
-		stored := func() { b.input(func(now int64) { b.node.RaftStored(now, seq) }) }
+		stored := func() { b.input(func(now int64) { b.raftStored(now, seq) }) }
 		if b.logDelayNs > 0 {
 			b.lab.after(b.logDelayNs, stored)
 		} else {
@@ -487,6 +489,21 @@ func (b *box) store(r *Effects) {
 		}
 		b.input(func(now int64) { b.node.MetaStored(now, m.ID) })
 	}
+}
+
+// raftStored omits a report that a later one has overtaken, after a test has changed the clock or
+// the log's delay.
+func (b *box) raftStored(now int64, seq uint64) {
+	if b.stored.node != b.node || b.stored.seq < seq {
+		b.stored = storedWrite{b.node, seq}
+		b.node.RaftStored(now, seq)
+	}
+}
+
+// storedWrite is the last Raft write that a process was told of.
+type storedWrite struct {
+	node *Node
+	seq  uint64
 }
 
 // unhang has the file system of the log go on.
