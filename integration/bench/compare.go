@@ -7,11 +7,12 @@ import (
 	"path/filepath"
 	"time"
 
+	"clade/cluster/poll"
 	"clade/integration/lab"
 )
 
 var compareBenchmark = benchmark{title: "Two builds by turns", each: 2 * time.Second, rounds: 8,
-	rows: cladeRows, defaultRows: []string{row21}, loads: append(loadNames(extraLoads...), loadStall),
+	rows: cladeRows, defaultRows: []string{row21}, loads: append(loadNames(extraLoads...), loadStall, loadIdle),
 	measure: (*bencher).compare, baseline: baselineRequired}
 
 const (
@@ -109,12 +110,27 @@ func (b *bencher) compareOnNewClusters(ctx context.Context, c *comparison, turn,
 			}
 		}
 	}
+	if b.idle {
+		b.compareIdle(ctx, c)
+	}
 	b.measurePairs(ctx, c, turn, rounds)
 	if b.stalls && c.current.spec.Nodes >= 3 { // fewer nodes have no quorum without the owner
 		b.compareStalls(ctx, c, turn, rounds)
 		b.moveToFront(tableStall)
 	}
 	return nil
+}
+
+// loadIdle is the name by which --loads selects the comparison of idle nodes.
+const loadIdle = "idle"
+
+// compareIdle measures both clusters during the same minute, in which all periodic work recurs.
+func (b *bencher) compareIdle(ctx context.Context, c *comparison) {
+	before, now := cpuTime(c.baseline.site.pids), cpuTime(c.current.site.pids)
+	if poll.Sleep(ctx, time.Minute) {
+		before, now = cpuTime(c.baseline.site.pids)-before, cpuTime(c.current.site.pids)-now
+		b.add(c.table, "no load", "CPU time"+withRange, now/before)
+	}
 }
 
 // degrade fills the site's volume, and kills the last node.

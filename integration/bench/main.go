@@ -86,7 +86,7 @@ type bencher struct {
 	setup           setup
 	rows            []string
 	loads           []*load
-	stalls          bool // --loads includes loadStall
+	stalls, idle    bool // --loads includes loadStall, loadIdle
 	limitMBps       uint64
 	hardware        lab.Spec // as the flags choose it
 	labs            int      // created so far
@@ -171,9 +171,12 @@ func execute(ctx context.Context, stdout, stderr io.Writer, args []string) error
 	}
 	chosen := pick(kind.loads, *loads)
 	for _, name := range chosen {
-		if name == loadStall {
+		switch name {
+		case loadStall:
 			b.stalls = true
-		} else {
+		case loadIdle:
+			b.idle = true
+		default:
 			b.loads = append(b.loads, findLoad(name))
 		}
 	}
