@@ -38,7 +38,7 @@ func (s *Server) effectsOf(ctx context.Context, q wire.AdminRequest) (*api.Resul
 	return s.manager.ProposalEffects(ctx, q.Command)
 }
 
-// checkConfirmation refuses a request whose effects are no longer those in the digest, if it has one.
+// checkConfirmation refuses a request whose effects are no longer those in its digest, if any.
 func (s *Server) checkConfirmation(ctx context.Context, q wire.AdminRequest, digest string) error {
 	if digest == "" {
 		return nil

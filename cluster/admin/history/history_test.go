@@ -205,7 +205,8 @@ func TestAnIdleVolumeHasItsSizeInEveryPeriod(t *testing.T) {
 	w.run(20*time.Hour, 0, 0)
 	w.size.Written = 5 << 40
 	w.run(8*time.Hour+30*time.Minute, 0, 0)
-	for period, first := range map[time.Duration]float64{10 * time.Minute: 5 << 20, 24 * time.Hour: 3, 999 * time.Hour: 3} {
+	firstMiB := map[time.Duration]float64{10 * time.Minute: 5 << 20, 24 * time.Hour: 3, 999 * time.Hour: 3}
+	for period, first := range firstMiB {
 		points, _ := w.Points(w.last(period), 7, 0)
 		if !near(points[0].Size[WrittenMiB], first) || !near(points[len(points)-1].Size[WrittenMiB], 5<<20) ||
 			slices.ContainsFunc(points, func(p Point) bool { return !near(p.Size[AllocatedMiB], 10<<20) }) {

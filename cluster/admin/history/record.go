@@ -93,7 +93,7 @@ func (s *Summary) add(later *Summary) {
 type totals struct {
 	Summary
 	volumes, disks byID
-	// sizes has the latest size of each volume. To bound the file, only one minute an hour stores it.
+	// sizes has each volume's latest size. To bound the file, only one minute an hour stores it.
 	sizes byID
 }
 
@@ -155,8 +155,8 @@ const (
 	rowsMax    = volumesMax + 512
 )
 
-// A figure is stored as a float with 6 bits of exponent and 6 bits of mantissa. That covers 2^-20 to
-// 2^44 with an error below 1 %, and makes a year of 4,096 volumes fit.
+// A figure is stored as a float with 6 bits of exponent and 6 bits of mantissa. That covers 2^-20
+// to 2^44 with an error below 1 %, and makes a year of 4,096 volumes fit.
 const (
 	droppedBits = 23 - 6
 	lowestCode  = (127 - 20) << 6

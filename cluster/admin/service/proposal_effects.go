@@ -15,8 +15,8 @@ func (s *Service) ProposalEffects(ctx context.Context, command membership.Body) 
 	var describe func(*Status) string
 	switch c := command.(type) {
 	case *membership.SetMoving:
-		result := newResult(true)
-		return result, s.planMigration(ctx, c, result, func(m *report.Move) bool { return m.Reason == report.MoveSpread })
+		result, rebalances := newResult(true), func(m *report.Move) bool { return m.Reason == report.MoveSpread }
+		return result, s.planMigration(ctx, c, result, rebalances)
 	case *membership.DiskSetState:
 		describe = func(st *Status) string { return describeDetach(ctx, st.diskByID(c.Disk)) }
 	case *membership.DiskForget:

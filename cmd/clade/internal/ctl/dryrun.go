@@ -38,8 +38,8 @@ func (env *commandEnv) rehearse(cmd *cobra.Command, c membership.Body, effects .
 	return env.out.effects(cmd, effects...)
 }
 
-// ask has the effect of a command confirmed. The node checks the command first, and later refuses it
-// if its effect has changed since.
+// ask has the effect of a command confirmed. The node checks the command first, and later refuses
+// it if its effect has changed since.
 func (f *confirmation) ask(cmd *cobra.Command, env *commandEnv, c membership.Body, effect string) error {
 	if f.yes {
 		return nil
