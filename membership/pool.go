@@ -161,6 +161,10 @@ func (*GrowPool) CommandType() string { return "grow_pool" }
 
 func (*GrowPool) needs() Capability { return CapSnapshots }
 
+// poolEndMaxMiB is where a pool stops growing. A block map with seals can address 2 PiB, and the
+// volume itself may still grow by 256 TiB.
+const poolEndMaxMiB = 3 << 29
+
 // NextPoolPart returns the command that adds the next part, of at most mostMiB, or why there is no
 // space for one. A part takes at most a quarter of the free space, to leave some for other volumes.
 func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*GrowPool, error) {
@@ -169,6 +173,10 @@ func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*Gr
 	if v.Pool != nil {
 		c.MiB = v.Pool.StepMiB()
 	}
+	endMiB := v.Data.Size >> 20
+	if endMiB >= poolEndMaxMiB {
+		return c, fmt.Errorf("%w: a volume and its snapshots can allocate at most 1.5 PiB", ErrNoSpace)
+	}
 	space := s.Space()
 	bound := *v
 	bound.Choice.Class.Named = true // the quarter is that of its class, while the class has space
@@ -176,7 +184,7 @@ func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*Gr
 	if freeMiB == 0 {
 		freeMiB = v.PoolHeadroomIn(s, space, works)
 	}
-	c.MiB = min(c.MiB, mostMiB, max(freeMiB/4, partLeastMiB))
+	c.MiB = min(c.MiB, mostMiB, poolEndMaxMiB-endMiB, max(freeMiB/4, partLeastMiB))
 	_, err := c.place(s, v)
 	// placeCrowded judges only the largest part that fits, but a smaller one may be less crowded.
 	for err != nil && freeMiB > 0 && c.MiB > 1 && v.reachedDomain(s) != v.Domain {

@@ -326,3 +326,17 @@ func TestARollbackAppliesOnce(t *testing.T) {
 	m.all(c).rejects(c, raid.ErrVersion)
 	expect(t, "rollbacks", m.vol().Rollbacks(), 1)
 }
+
+// A sealed block map could not address the blocks of a much larger pool.
+func TestAPoolStopsGrowingAtItsLimit(t *testing.T) {
+	m := servedAt(t, levelMoves)
+	v := m.vol()
+	v.Data.Size = (poolEndMaxMiB - 4) << 20
+	if c, _ := v.NextPoolPart(m.s, m.s.Working(), UnboundedMiB); c.MiB != 4 {
+		t.Errorf("the last part has %d MiB", c.MiB)
+	}
+	v.Data.Size = poolEndMaxMiB << 20
+	if _, err := v.NextPoolPart(m.s, m.s.Working(), UnboundedMiB); !errors.Is(err, ErrNoSpace) {
+		t.Errorf("a further part: %v", err)
+	}
+}
