@@ -106,7 +106,7 @@ func (v *volume) report(nowNs int64, san *sanpaths.Watch) wire.VolumeReport {
 		s := v.Owner.Status()
 		r.State, r.Suspended, r.Resync, r.Scrub, r.Commit, r.Awaited = s.State, s.Suspended, s.Resync, s.Scrub,
 			s.Commit, s.Awaited
-		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.Space
+		r.Unreached, r.CalmNs, r.Pool = san.Unreached(nowNs, v.MACs()), v.CalmNs(nowNs), v.SpaceReport()
 		r.Move = s.Move
 		if behind := v.Owner.Behind(); len(behind) > 0 {
 			r.Behind = behind

@@ -1,6 +1,10 @@
 package mapped
 
-import "clade/raid/blockmap"
+import (
+	"clade/cluster/core/wire"
+	"clade/raid"
+	"clade/raid/blockmap"
+)
 
 // rowRepair restores the lost rows that scrubbing finds in a volume's free space.
 type rowRepair struct {
@@ -12,6 +16,17 @@ type rowRepair struct {
 
 // damaged reports whether the volume may have lost blocks, including those of its map.
 func (v *Volume) damaged() bool { return v.Conf.Data.Holes || v.Conf.Data.LostRows > 0 }
+
+// SpaceReport returns the report for status, or nil. A map without its head or its snapshot table
+// has no Space, but status must still count what is unreadable.
+func (v *Volume) SpaceReport() *wire.PoolReport {
+	if v.Space != nil || v.Map == nil || !v.damaged() || v.Map.Blocks.Space().Unreadable == 0 {
+		return v.Space
+	}
+	r := v.Map.Blocks.Space()
+	return &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
+		Parts: len(v.Conf.Pool.Parts), LostBytes: r.Unreadable * raid.BlockBytes}
+}
 
 func (r *rowRepair) idle() bool { return len(r.list.Rows) == 0 && !r.list.Zeroed }
 

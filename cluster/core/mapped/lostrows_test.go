@@ -64,6 +64,18 @@ func TestAVolumeWithoutItsMapTakesNoDecisions(t *testing.T) {
 	expect(t, "a list counts as a damaged transfer", refusal.CodeOf(err) == refusal.Damaged, false)
 }
 
+func TestAVolumeWithoutItsMapCountsAsLost(t *testing.T) {
+	v := newVolumeWithA(t)
+	v.loseMap()
+	v.run(second)
+	expect(t, "a report while disks may return", v.SpaceReport() != nil, false)
+	v.Conf.Data.LostRows = 1
+	expect(t, "lost", v.SpaceReport().LostBytes, volumeBytes)
+	v.unreadable = nil
+	v.run(second)
+	expect(t, "lost when the map is readable again", v.SpaceReport().LostBytes, 0)
+}
+
 func TestADamagedVolumeThatIsFullMayGrowWithoutBounds(t *testing.T) {
 	v := newVolume(t)
 	v.Conf.Data.LostRows = 1
