@@ -57,7 +57,6 @@ const (
 	damagedImage
 	rewoundClone
 	rewoundListing
-	lostMap
 	forgottenTakeover
 	splitOriginal
 	unjournaledBlock
@@ -102,7 +101,7 @@ var exemptionNames = [exemptionKinds]string{
 	dueToGrow:            "pool was due to grow before it was defragmented",
 	lateZeros:            "write of zeros is answered after a reservation's fence",
 	thawedAnswer:         "thawed owner answers a write after its successor's fence",
-	twoHistories:         "only ledgers judge a restore or a cut that may lose writes",
+	twoHistories:         "only ledgers judge a restore that may fork the cluster",
 	replacedEvidence:     "a spare has replaced a disk with newer writes",
 	remadeImage:          "restored disk repeats a migration that has ended",
 	supersededEvidence:   "newer writes are on a node that refuses to start",
@@ -111,7 +110,6 @@ var exemptionNames = [exemptionKinds]string{
 	damagedImage:         "volume is given up because its images report damage",
 	rewoundClone:         "clone is rewound to an origin that may be deleted",
 	rewoundListing:       "rewind may restore a snapshot that was never listed",
-	lostMap:              "more than m lost caches cost a part of a block map",
 	forgottenTakeover:    "system disks lose a takeover before its activation",
 	splitOriginal:        "late disks with newer writes are too few to serve",
 	unjournaledBlock:     "a scrub repairs blocks of a batch that all disks have lost",

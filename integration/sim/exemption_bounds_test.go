@@ -31,7 +31,7 @@ var restorePercent = map[exemption]float64{remadeVolume: 30, untrustedDisk: 35, 
 
 // cutPercent does the same for seeds with lost caches or images, some of which end with a loss.
 var cutPercent = map[exemption]float64{repeatedAnswer: 15, stoppedClock: 25, remadeVolume: 75, deletedVolume: 35,
-	laterMember: 15, untrustedDisk: 75, twoHistories: 40, lostMap: 15, lostData: 15}
+	laterMember: 15, untrustedDisk: 75, lostData: 15, leakedBlock: 10}
 
 // boundPercent returns the bound of an exemption in runs that must have some features. If the
 // exemption needs a feature that one seed in four draws, it becomes four times as common.
@@ -67,7 +67,7 @@ func (total *totals) excessiveExemptions(required featureSet) (excesses []string
 
 func (total *totals) checkExemptions(t *testing.T) {
 	t.Helper()
-	if *onlyFlag || *stepFlag != 1 {
+	if *onlyFlag || *lossyFlag || *stepFlag != 1 {
 		t.Log("exemptions are not bounded: these runs are no random sample")
 		return
 	}

@@ -255,12 +255,6 @@ var finalExemptions = map[exemption]exemptionCase{
 		mirror := &raid.Volume{Layout: raid.Layout{K: 1, M: 1}, Members: make([]raid.Member, choose(legal, 4, 2))}
 		return b.w.originalMayBeSplit(mirror)
 	}),
-	lostMap: predicateCase(func(b *badState, legal bool) bool {
-		if legal {
-			return (&overwriter{w: b.w, mapped: true, mixed: true}).mayLoseMap()
-		}
-		return (&overwriter{w: b.w, mapped: true}).mayLoseMap() || (&overwriter{w: b.w, mixed: true}).mayLoseMap()
-	}),
 	unjournaledBlock: predicateCase(func(b *badState, legal bool) bool {
 		d := &hostDisk{unjournaled: true}
 		if !legal { // another disk knew the batch
@@ -468,11 +462,9 @@ func recoveryCase(violation string, k int, harm func(w *world, d *hostDisk, lega
 	}}
 }
 
-// TestExemptions shows that each exemption is counted when it applies, and that the checker still
-// catches a real violation beside it.
 // exemptionsMax only falls. An exemption is no fix: if the checker reports a fault of the product,
 // change the product.
-const exemptionsMax = 50
+const exemptionsMax = 49
 
 func TestExemptionsDoNotMultiply(t *testing.T) {
 	if exemptionKinds != exemptionsMax {
@@ -480,6 +472,8 @@ func TestExemptionsDoNotMultiply(t *testing.T) {
 	}
 }
 
+// TestExemptions shows that each exemption is counted when it applies, and that the checker still
+// catches a real violation beside it.
 func TestExemptions(t *testing.T) {
 	for e := range exemptionKinds {
 		t.Run(exemptionNames[e], func(t *testing.T) {

@@ -123,6 +123,7 @@ type history struct {
 	rolledBack bool
 	forked     bool // a restore may have begun a second history
 	apart      bool // and the two sides have yet to meet
+	cut        bool // all before a lossyCut has been judged: see volumeHistory.restart
 
 	n        uint64
 	answered uint64
@@ -410,13 +411,26 @@ func (h *history) judge() int {
 		return 0
 	}
 	checked := 0
-	h.addOrigins()
+	if !h.cut {
+		h.addOrigins()
+	}
 	for _, list := range h.slots {
 		for _, v := range list {
-			checked += v.judge(h)
+			if !h.cut || v.losses.initial != nil {
+				checked += v.judge(h)
+			}
 		}
 	}
 	return checked
+}
+
+// restart begins a new history, in which the sectors that are not zeros have the given values.
+func (v *volumeHistory) restart(values map[uint64]uint64) {
+	v.losses.initial, v.touched = values, nil
+	clear(v.ops)
+	for _, c := range v.copies {
+		c.eligible = false
+	}
 }
 
 func (v *volumeHistory) judge(h *history) int {
@@ -435,12 +449,14 @@ func (v *volumeHistory) judge(h *history) int {
 				Label: fmt.Sprintf("slot %d lba %d tag %08x process %d", v.slot, lba, c.tag, c.proc)})
 		}
 	}
-	v.addMoments(h)
+	if !h.cut { // afterwards, the copier and moment.saw judge the snapshots
+		v.addMoments(h)
+	}
 	h.exempt[oldData] += len(v.losses.backs)
 	for _, lba := range v.touched {
 		v.ops[lba] = v.losses.old(v.ops[lba])
 		checked += len(v.ops[lba])
-		if why := linearize(0, v.ops[lba]); why != "" {
+		if why := linearize(v.losses.initial[lba], v.ops[lba]); why != "" {
 			h.fail("slot %d volume %d sector %d is not linearizable: %s", v.slot, v.vol, lba, why)
 			return checked
 		}

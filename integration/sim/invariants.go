@@ -20,7 +20,8 @@ type invariants struct {
 	batches   map[batchKey]*batch
 	newest    map[raid.VolumeID]raid.Epoch       // with a batch
 	appliedTo map[ownerKey]raid.Seq              // highest record of an epoch that any disk has applied
-	committed map[raid.VolumeID][]committedBatch // by seq - 1
+	committed map[raid.VolumeID][]committedBatch // by seq - origin - 1
+	origins   map[raid.VolumeID]raid.Seq         // the commit point after a lossyCut; a salvage skips millions
 	shadows   map[shadowKey]*shadow
 	views     []store.VolumeView
 	log       []store.LogRecord
@@ -33,6 +34,7 @@ type invariants struct {
 	wholeNs   map[raid.VolumeID]int64      // when all disks were in sync last
 	wiped     []wipe                       // since the last power cut
 	accused   raid.DiskSet                 // of lost writes, since then
+	paused    bool                         // between a lossyCut and its recovery
 }
 
 type ownerKey struct {

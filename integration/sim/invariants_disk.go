@@ -17,7 +17,8 @@ type shadow struct {
 	view      store.VolumeView
 	fenceSaid raid.Epoch // in an answer: from then on it is durable
 	startSaid raid.Epoch
-	held      []heldRecord // by seq: the record that the disk has, or has applied
+	held      []heldRecord // by seq - origin: the record that the disk has, or has applied
+	origin    raid.Seq     // see invariants.origins
 	verified  raid.Seq     // everything committed up to here that is its own was found
 	seen      bool
 	liedTop   raid.Seq // it lied about having this
@@ -49,17 +50,20 @@ func (c *invariants) shadow(disk int, vol raid.VolumeID) *shadow {
 }
 
 func (s *shadow) at(n raid.Seq) heldRecord {
-	if int(n) < len(s.held) {
-		return s.held[n]
+	if n >= s.origin && int(n-s.origin) < len(s.held) {
+		return s.held[n-s.origin]
 	}
 	return heldRecord{}
 }
 
 func (s *shadow) set(n raid.Seq, r heldRecord) {
-	for int(n) >= len(s.held) {
+	if n < s.origin {
+		return
+	}
+	for int(n-s.origin) >= len(s.held) {
 		s.held = append(s.held, heldRecord{})
 	}
-	s.held[n] = r
+	s.held[n-s.origin] = r
 }
 
 // forget drops what is known of a disk whose contents have changed: it was wiped, replaced or rolled back.
@@ -146,7 +150,7 @@ func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 		s.left, s.comes = false, false
 	}
 	was := s.view
-	s.view, s.seen = v, true
+	s.view, s.seen, s.origin = v, true, c.origins[s.vol]
 	if v.Fence < was.Fence || v.Start < was.Start || v.Start > v.Fence {
 		c.w.fail("I6: disk %d volume %d: fence %d, start %d after fence %d, start %d", s.disk, s.vol, v.Fence, v.Start, was.Fence, was.Start)
 	}
@@ -159,11 +163,11 @@ func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 	}
 	c.log = d.disk.InspectLog(s.vol, c.log[:0])
 	at := 0
-	for n := min(was.Applied, v.Applied) + 1; int(n) < len(s.held); n++ {
+	for n := max(min(was.Applied, v.Applied), s.origin) + 1; int(n-s.origin) < len(s.held); n++ {
 		for at < len(c.log) && c.log[at].Seq < n {
 			at++
 		}
-		r := s.held[n]
+		r := s.at(n)
 		if r.epoch == 0 || at < len(c.log) && c.log[at].Seq == n {
 			continue
 		}
@@ -172,13 +176,13 @@ func (c *invariants) look(d *driver, s *shadow, v store.VolumeView) {
 		if n <= v.Applied && n > was.Applied && !void {
 			c.applied(s, n, r.epoch)
 		} else if n > v.Applied {
-			s.held[n] = heldRecord{} // a later epoch has declared it void, or it was never durable
+			s.set(n, heldRecord{}) // a later epoch has declared it void, or it was never durable
 		}
 	}
 	for _, r := range c.log {
 		known := s.at(r.Seq)
 		if known.epoch == r.Epoch && known.bid == r.BID {
-			s.held[r.Seq].durable = r.Durable
+			s.set(r.Seq, heldRecord{r.Epoch, r.BID, r.Durable})
 		} else if b, ok := c.batches[batchKey{ownerKey{s.vol, r.Epoch}, r.Seq}]; !ok || b.bid != r.BID {
 			c.w.fail("I9: disk %d volume %d has a record %d:%d that no owner sent", s.disk, s.vol, r.Epoch, r.Seq)
 		}

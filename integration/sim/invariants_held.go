@@ -61,7 +61,7 @@ func (c *invariants) committedTo(v *membership.Volume, e raid.Epoch, commit raid
 		}
 		list = make([]committedBatch, end)
 	}
-	for n := raid.Seq(len(list)) + 1; n <= commit; n++ {
+	for n := c.origins[v.ID()] + raid.Seq(len(list)) + 1; n <= commit; n++ {
 		var b *batch
 		from := e
 		for ; from > 0 && b == nil; from-- { // the epoch's own, or one that it rolled forward: the newest that counts
@@ -118,7 +118,8 @@ func (c *invariants) tookOver(s *membership.State, d *hostDisk, as raid.DiskID) 
 
 // holds checks that an open disk has a committed batch: in its log, in place, or by a Fill.
 func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, which string) {
-	if list, m := c.committed[v.ID()], v.Data.Member(d); m != nil && m.Came > 0 && int(n) <= len(list) && list[n-1].epoch < m.Came {
+	list, i := c.committed[v.ID()], int(n-c.origins[v.ID()])-1
+	if m := v.Data.Member(d); m != nil && m.Came > 0 && i < len(list) && list[i].epoch < m.Came {
 		c.w.history.exempt[laterMember]++
 		return // another round of moves had named the disk in it (T9)
 	}
@@ -134,7 +135,7 @@ func (c *invariants) holds(d raid.DiskID, v *membership.Volume, n raid.Seq, whic
 	if n <= s.view.Base || n <= s.unknown {
 		return
 	}
-	b := &c.committed[v.ID()][n-1]
+	b := &list[i]
 	if r := s.at(n); r.bid != b.bid || r.epoch != b.epoch || !r.durable && n > s.view.Applied {
 		if c.w.history.exempt.when(supersededDisk, dr.gen < c.attachGen[diskIn{c.w.cluster, d}]) {
 			return // another disk has taken its number, and its node has not learned that yet
@@ -185,19 +186,21 @@ func (c *invariants) everything() {
 		if c.w.operator.doomed[v.ID()] || !c.w.history.single() {
 			continue
 		}
+		origin := c.origins[v.ID()]
+		last := origin + raid.Seq(len(c.committed[v.ID()]))
 		for i := range v.Data.Members {
 			m := &v.Data.Members[i]
 			upto, which := m.Stale, "I7"
 			if m.InSync {
-				upto, which = raid.Seq(len(c.committed[v.ID()])), "I4"
+				upto, which = last, "I4"
 			}
 			s := c.shadowOf(m.Disk, v.ID())
 			if s == nil {
 				continue
 			}
-			upto = min(upto, raid.Seq(len(c.committed[v.ID()])))
-			for n := s.verified + 1; n <= upto; n++ {
-				if c.committed[v.ID()][n-1].parts.Has(m.Disk) {
+			upto = min(upto, last)
+			for n := max(s.verified, origin) + 1; n <= upto; n++ {
+				if c.committed[v.ID()][n-origin-1].parts.Has(m.Disk) {
 					c.holds(m.Disk, v, n, which)
 				}
 			}

@@ -28,6 +28,7 @@ type lossHistory struct {
 	unflattened             bool         // it is a clone that was rewound after its flatten
 	spared                  raid.DiskSet // disks that have been in sync ever since the first force
 	survey                  *survey
+	initial                 map[uint64]uint64 // see volumeHistory.restart
 }
 
 // goneBack records that at time at, each sector may have reverted to any value that it had between

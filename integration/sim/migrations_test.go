@@ -23,7 +23,7 @@ func TestADiskIsEvacuatedUnderLoad(t *testing.T) {
 
 // Shards migrate continuously, while nodes and disks fail and operators cancel their commands.
 func TestMoveSeeds(t *testing.T) {
-	for _, seed := range []uint64{1, 5} {
+	for _, seed := range []uint64{1, 3, 5} {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			r := runSeed(t, seed, options{profile: moving})
 			if printRun(t, r); r.faults.counts["shards moved"] == 0 {

@@ -84,7 +84,7 @@ func (m *moments) seen(w *world, s *wire.Snapshot) {
 	if m.byID[s.ID] != nil {
 		return
 	}
-	temporary := strings.HasPrefix(s.Name, "clone-") // it is deleted when no clone needs it
+	temporary := strings.HasPrefix(s.Name, "clone-") || strings.HasPrefix(s.Name, "point-") // until unpinned
 	expires := s.Scheduled || temporary
 	x := &moment{id: s.ID, name: s.Name, toNs: w.sched.nowNs, doomed: expires,
 		fromNs: max(m.createdAfter(&w.history.exempt, expires), m.askedNs[s.Name])}
@@ -289,7 +289,7 @@ func (f *foundMap) tree(root uint64) *foundTree {
 			f.data(out, l, e&(1<<40-1)-1)
 		}
 	}
-	if len(out.lost) > 0 && !f.w.shape.loses && f.mv.Data.Salvages == 0 {
+	if len(out.lost) > 0 && !f.w.shape.loses && !f.w.history.cut {
 		f.w.fail("slot %d: a tree refers to blocks outside of the volume", f.mv.Slot)
 	}
 	return out

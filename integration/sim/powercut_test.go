@@ -1,6 +1,9 @@
 package sim
 
-import "testing"
+import (
+	"slices"
+	"testing"
+)
 
 // firstCutSeed is the first of the seeds that the tests of power cuts run.
 const firstCutSeed = 10000000100000
@@ -37,6 +40,19 @@ func TestMoreThanMDisksLoseTheirCache(t *testing.T) {
 	total.expect(t, "command after a power cut")
 }
 
+func TestCopiesAndMigrationsOutlastLostCaches(t *testing.T) {
+	events := []string{lostCutover, "backup in the lost seconds", "recovery point in the lost seconds",
+		"backup equals a salvaged volume", "replica equals a salvaged volume", "salvaged replica equals its primary"}
+	var total totals
+	lacks := func(event string) bool { return total.faults[event] == 0 }
+	for seed := uint64(firstCutSeed); slices.ContainsFunc(events, lacks) && seed < firstCutSeed+200; seed++ {
+		if lastCutKind(newRandom(seed, lastCutConcern)) == cutExcess {
+			total.run(t, seed, options{features: featCaches | featSnap, only: true, without: cutSystem})
+		}
+	}
+	total.expect(t, events...)
+}
+
 func TestAMachineIsRestoredUnderSnapshotsAndClones(t *testing.T) {
 	expectCuts(t, 2, options{features: featImages | featClone | featSnap, only: true, without: cutExcess}, imageInRun)
 }
@@ -46,5 +62,5 @@ func TestTheLastPowerCutWaitsForAGroupRollback(t *testing.T) {
 	features := featGroup | featShelves | featStand | featHardDisks | featThrottle | featCaches
 	var total totals
 	total.run(t, 10001000600999, options{features: features, only: true})
-	total.expect(t, "group rolled back", "more than m caches lost")
+	total.expect(t, "group rolled back", excessLost)
 }

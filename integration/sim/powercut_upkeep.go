@@ -5,14 +5,16 @@ import (
 	"cmp"
 	"slices"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/membership/plan"
 	"clade/raid"
 )
 
 // The background work of a block map touches old data, so the last power cut interrupts some:
-// defragmenting, and taking and deleting snapshots. The same work follows the salvage, and must
-// destroy nothing further.
+// defragmenting, taking and deleting snapshots, and also migrations. The same work follows the
+// salvage, and must destroy nothing further.
 
 // usualDurableNs returns core.Options.DurableNs for the ordinary part of a run. It is short, so
 // that deletions and moves still advance between faults.
@@ -21,6 +23,15 @@ func (s *shape) usualDurableNs() int64 {
 		return 10 * ms
 	}
 	return 0
+}
+
+// settleNs returns owner.Config.SettleNs. Most runs are too short for the default, which those with
+// lost caches keep.
+func (s *shape) settleNs() int64 {
+	if s.features.has(featCuts) {
+		return 0
+	}
+	return pick(newRandom(s.seed, "settle"), 1, 50*ms, 300*ms)
 }
 
 func (w *world) durableNs() int64 { return cmp.Or(w.cacheNs, w.shape.usualDurableNs()) }
@@ -42,10 +53,14 @@ func (c *lossyCut) allowForCaches() {
 // lost seconds. It returns when these are to begin.
 func (c *lossyCut) scheduleUpkeep() {
 	w := c.w
-	if w.cacheNs == 0 {
+	if c.late {
 		return
 	}
 	leadNs := 2 * w.cacheNs
+	if aheadNs := pick(c.rnd, 0, 0, us, cutoverNs); aheadNs > 0 {
+		leadNs = max(leadNs, aheadNs)
+		w.sched.after(leadNs-aheadNs+c.rnd.Int64N(c.windowNs), c.migrate)
+	}
 	for _, o := range c.volumes {
 		if !o.mapped {
 			continue
@@ -60,12 +75,51 @@ func (c *lossyCut) scheduleUpkeep() {
 	w.sleep(leadNs)
 }
 
+// cutoverNs is the time from the start of a migration to its cutover, if that waits for the copy.
+const cutoverNs = 6*second + 100*ms
+
+// migrate moves a shard of some volume to another disk, if there is one that can take it.
+func (c *lossyCut) migrate() {
+	s := c.w.newestState()
+	for i := 0; s != nil && i < 20; i++ {
+		v, to := pick(c.rnd, s.Volumes...), pick(c.rnd, s.Disks...).ID
+		from := pick(c.rnd, v.Data.Disks()...)
+		move := &membership.VolumeMove{Vol: v.ID(), Disks: v.Data.Disks().Without(from).With(to)}
+		if _, err := plan.DryRun(s, move); err == nil && v.Data.Member(to) == nil {
+			c.w.note("operator: %s", move.Text(s))
+			c.w.ownerOf(v.Data).ask(proposal(move.CommandType(), move), func(wire.AdminReply) {})
+			return
+		}
+	}
+}
+
+const lostCutover = "cutover in the lost seconds"
+
+func (c *lossyCut) countCutovers() {
+	for _, v := range c.w.newestState().Volumes {
+		if v.Data.Moved > c.before.Volume(v.ID()).Data.Moved {
+			c.w.count.hit(lostCutover)
+		}
+	}
+}
+
+// awaitMigrations demands that the migrations which the cut has interrupted complete.
+func (c *lossyCut) awaitMigrations() {
+	c.w.await("the migrations end after the power cut", 60*second, func() bool {
+		return !slices.ContainsFunc(c.w.newestState().Volumes, func(v *membership.Volume) bool {
+			return v.Choice.Busy() || v.Planned != nil || len(v.Data.Dests) > 0
+		})
+	})
+	c.w.awaitHealth()
+}
+
 func (o *overwriter) volume() *membership.Volume { return o.w.newestState().Slot(o.s.vol.slot) }
 
-func (o *overwriter) moments() *moments {
-	v := o.volume()
-	return &o.w.history.volume(v.Slot, uint64(v.ID())).moments
+func (o *overwriter) history() *volumeHistory {
+	return o.w.history.volume(o.s.vol.slot, uint64(o.volume().ID()))
 }
+
+func (o *overwriter) moments() *moments { return &o.history().moments }
 
 // ask sends a request to the volume's owner, which may refuse it.
 func (o *overwriter) ask(q wire.SnapshotRequest) {
@@ -118,7 +172,6 @@ func (c *lossyCut) outlastUpkeep() {
 			continue
 		}
 		want := o.blocks()
-		o.checkCounted(want)
 		for range o.moments().all {
 			o.deleteSnapshot()
 		}
@@ -141,18 +194,31 @@ func (c *lossyCut) outlastUpkeep() {
 	}
 }
 
-// checkCounted demands that the owner's figures cover the unreadable blocks. A clone's may be its
-// origin's, and an owner without the map's head or table reports only lost rows.
+// checkCounted demands that status soon counts all unreadable blocks. Those that a clone inherits
+// count for its parent.
 func (o *overwriter) checkCounted(blocks [][]byte) {
-	v := o.volume()
-	view := o.w.poolOwner(v)
-	if view == nil || v.Origin != nil || view.Status.Scrub.Left > 0 {
-		return
+	unreadable, counted := uint64(0), uint64(0)
+	for i, data := range blocks {
+		if data == nil && !o.inheritsLoss(uint64(i)) {
+			unreadable++
+		}
 	}
-	unreadable := uint64(len(slices.DeleteFunc(slices.Clone(blocks), func(b []byte) bool { return b != nil })))
-	counted := view.Map.Blocks.Space().Unreadable + view.Status.Scrub.Lost*uint64(v.Data.Layout.K)
-	if unreadable > counted {
-		o.w.fail("slot %d: %d blocks are unreadable, and status counts %d", v.Slot, unreadable, counted)
+	for untilNs := o.w.sched.nowNs + 30*second; counted < unreadable; o.w.sleep(250 * ms) {
+		if o.w.sched.nowNs > untilNs {
+			o.w.fail("slot %d: %d blocks are unreadable, and status counts %d", o.s.vol.slot, unreadable, counted)
+		}
+		p, mv := o.w.ownerOf(o.volume().Data), o.volume()
+		for _, v := range report.Judge(p.node.View(p.now())).Volumes {
+			if v.ID == mv.ID() {
+				counted = v.Scrub.Lost * uint64(mv.Data.Layout.K)
+			}
+			if v.ID == mv.ID() && v.Space != nil {
+				counted += v.Space.LostBytes / raid.BlockBytes
+			}
+		}
+	}
+	if unreadable > 0 {
+		o.w.count.hit("status counts lost blocks")
 	}
 }
 

@@ -80,7 +80,7 @@ func newProcess(h *host, number int, proof raid.Term) (*process, error) {
 		NVMe:          p.nvmeOptions(),
 		Group:         w.raftOptions(),
 		Owner: owner.Config{AheadAfter: 4096, HistKept: 3, ScrubNs: w.shape.scrubNs(), Lend: store.Lend,
-			LongBytes: w.shape.longBytes()},
+			LongBytes: w.shape.longBytes(), SettleNs: w.shape.settleNs()},
 		Planner: plan.Config{NoOwnerBalance: w.shape.rates[faultLie] > 0, SpareNs: w.shape.spareNs,
 			RebuildNs: w.shape.healNs()},
 	})

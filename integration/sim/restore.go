@@ -442,7 +442,7 @@ func (r *restorer) reinstall(h *host) {
 }
 
 // judged reports whether the checks that assume a single history apply to a process.
-func (p *process) judged() bool { return p.current() && p.w.history.single() }
+func (p *process) judged() bool { return p.current() && !p.w.checks.paused && p.w.history.single() }
 
 // single reports whether epochs and seqs still identify batches, as most checks assume.
 func (h *history) single() bool { return !h.exempt.when(twoHistories, h.forked) }

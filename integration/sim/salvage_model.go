@@ -88,6 +88,11 @@ func (w *world) survey() {
 	}
 }
 
+// surveyOf returns what the last survey has found of a volume, or nil.
+func (w *world) surveyOf(v *membership.Volume) *survey {
+	return w.history.volume(v.Slot, uint64(v.ID())).losses.survey
+}
+
 // readableBlocks returns the blocks that a volume's disks hold or can rebuild, by address.
 func (w *world) readableBlocks(v *raid.Volume, spared raid.DiskSet) map[uint64][]byte {
 	geo, code, image := raid.NewGeometry(v), w.referenceCode(v.Layout), map[uint64][]byte{}
@@ -98,7 +103,8 @@ func (w *world) readableBlocks(v *raid.Volume, spared raid.DiskSet) map[uint64][
 		for no := range uint32(raid.BlocksPerRegion) {
 			key := raid.RowKey{Extent: region.Extent, Block: region.Region*raid.BlocksPerRegion + no}
 			for role, block := range decodeRow(code, byRole, no)[:v.Layout.K] {
-				if d := geo.Placement(key, role).Disk; block == nil && (!v.Holes || spared.Has(d)) {
+				if d := geo.Placement(key, role).Disk; block == nil && (!v.Holes || spared.Has(d)) &&
+					!w.history.cut {
 					w.fail("volume %d has needlessly lost %s on disk %d", v.ID, geo.RowText(key), d)
 				}
 				if block != nil && geo.Holds(key.Extent, key.Block, role) {

@@ -20,6 +20,7 @@ var (
 	linesFlag = flag.Int("lines", 400, "lines of timeline to print for a failure")
 
 	failuresFlag = flag.Int("failures", 0, "TestManySeeds: stop after this many failed seeds")
+	lossyFlag    = flag.Bool("lossy", false, "TestManySeeds with -caches: only seeds whose last cut loses writes")
 )
 
 // modes shape a run of a seed before genCombined. Only earlierCombinations work together.
@@ -198,8 +199,11 @@ func TestManySeeds(t *testing.T) {
 	defer debug.SetGCPercent(debug.SetGCPercent(800))
 	var total totals
 	began := time.Now()
-	for i := range *seedsFlag {
-		ok := total.run(t, *startFlag+uint64(i)**stepFlag, options{})
+	for i, seed := 0, *startFlag; i < *seedsFlag; i, seed = i+1, seed+*stepFlag {
+		for *lossyFlag && lastCutKind(newRandom(seed, lastCutConcern)) == 0 {
+			seed += *stepFlag
+		}
+		ok := total.run(t, seed, options{})
 		timeIsUp := *forFlag > 0 && time.Since(began) > *forFlag
 		if !ok || (i+1)%50 == 0 || i+1 == *seedsFlag || timeIsUp {
 			fmt.Fprintln(os.Stderr, total.line(time.Since(began)))
@@ -287,7 +291,5 @@ func (total *totals) line(wall time.Duration) string {
 	for _, k := range total.kinds {
 		fmt.Fprintf(&b, " %s %d,", k, total.faults[k])
 	}
-	return b.String() + " exemptions: " + total.exempt.String() + "; in runs: " + total.exemptRuns.String() +
-		fmt.Sprintf("\n%d of %d seeds keep the usual checks to their end", total.seeds-total.exemptRuns[twoHistories],
-			total.seeds)
+	return b.String() + " exemptions: " + total.exempt.String() + "; in runs: " + total.exemptRuns.String()
 }

@@ -152,6 +152,17 @@ func (k *keeper) ask(h *volumeHistory, q wire.SnapshotRequest, then func(wire.Ad
 	k.watch(p)
 }
 
+// setWallClocks advances the wall clocks, which run fast so that schedules become due.
+func (w *world) setWallClocks() (nowMs int64) {
+	wallNs := 1e18 + 3000*w.sched.nowNs
+	for _, h := range w.hosts {
+		if h.proc != nil {
+			h.proc.node.Machine().WallNs = wallNs
+		}
+	}
+	return wallNs / ms
+}
+
 // look lists the snapshots.
 func (k *keeper) look() {
 	w := k.w
@@ -169,10 +180,8 @@ func (k *keeper) look() {
 		}
 		k.parts = len(p.Parts)
 	}
-	for _, h := range w.hosts {
-		if h.proc != nil && !w.inject.stopped {
-			h.proc.node.Machine().WallNs = 1e18 + 3000*w.sched.nowNs
-		}
+	if !w.inject.stopped {
+		w.setWallClocks()
 	}
 	h := w.history.volume(k.slot, uint64(s.Slot(k.slot).ID()))
 	askedNs := w.sched.nowNs
