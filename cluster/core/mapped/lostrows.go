@@ -18,9 +18,9 @@ type rowRepair struct {
 func (v *Volume) damaged() bool { return v.Conf.Data.Holes || v.Conf.Data.LostRows > 0 }
 
 // SpaceReport returns the report for status, or nil. A map without its head or its snapshot table
-// has no Space, but status must still count what is unreadable.
+// does not update Space, but status must still count what is unreadable.
 func (v *Volume) SpaceReport() *wire.PoolReport {
-	if v.Space != nil || v.Map == nil || !v.damaged() || v.Map.Blocks.Space().Unreadable == 0 {
+	if v.Map == nil || v.Map.upkeep.known || !v.damaged() || v.Map.Blocks.Space().Unreadable == 0 {
 		return v.Space
 	}
 	r := v.Map.Blocks.Space()

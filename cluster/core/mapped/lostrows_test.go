@@ -68,7 +68,7 @@ func TestAVolumeWithoutItsMapCountsAsLost(t *testing.T) {
 	v := newVolumeWithA(t)
 	v.loseMap()
 	v.run(second)
-	expect(t, "a report while disks may return", v.SpaceReport() != nil, false)
+	expect(t, "lost while disks may return", v.SpaceReport().LostBytes, 0)
 	v.Conf.Data.LostRows = 1
 	expect(t, "lost", v.SpaceReport().LostBytes, volumeBytes)
 	v.unreadable = nil
