@@ -17,6 +17,8 @@ type loader struct {
 	loading map[uint64]bool
 	lost    map[uint64]bool // blocks that could not be read
 	lack    uint64          // the block that the last attempt was missing, +1
+
+	headLost bool // the last attempt to read the head has failed
 }
 
 // blockSource carries out the reads of a loader.

@@ -52,7 +52,6 @@ type Map struct {
 	loader  loader
 	head    head
 	known   bool // the head has been read
-	lost    bool // the last attempt to read it has failed
 	space   freeSpace
 	alloc   allocator
 	placer  placer
@@ -249,10 +248,10 @@ func (m *Map) loadHead() bool {
 	}
 	b := m.loader.block(m.cfg.Home)
 	if b == nil {
-		m.lost = m.lost || m.loader.unreadable()
+		m.loader.headLost = m.loader.headLost || m.loader.unreadable()
 		return false
 	}
-	if m.lost = m.head.decode(b.data, &m.cfg) != nil; m.lost {
+	if m.loader.headLost = m.head.decode(b.data, &m.cfg) != nil; m.loader.headLost {
 		m.loader.lost[m.cfg.Home], m.loader.lack = true, m.cfg.Home+1
 		m.cache.clear()
 		return false

@@ -517,7 +517,7 @@ type Space struct {
 func (m *Map) Space() Space {
 	s := Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
 		Full: m.full, Lost: m.head.missed, Unreadable: m.head.mend.lost, Borrowed: m.head.sweep.Borrowed}
-	if m.lost {
+	if m.loader.headLost {
 		s.Unreadable = m.cfg.Blocks
 	}
 	return s

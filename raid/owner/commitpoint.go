@@ -6,6 +6,9 @@ import (
 	"clade/raid"
 )
 
+// commitIdleNs is the time after which a commit point is sent alone.
+const commitIdleNs = 20 * ms
+
 // A disk learns the commit point with each Prepare. One that gets no Prepare is sent the commit
 // point alone, at the cost of a journal write. It needs it to free journal space (L4), and to
 // reveal that another disk has lost a committed batch (C15). Telling every disk would make the cost
@@ -34,9 +37,9 @@ func (o *Owner) commitDueNs(x *disk) int64 {
 	case c.commitSent >= o.commit || !x.takesPart():
 		return math.MaxInt64
 	case c.commitSent < c.commitOwed:
-		return c.commitOwedNs + o.cfg.CommitIdleNs
+		return c.commitOwedNs + commitIdleNs
 	case c.commitSent < c.touch || !x.inW || !x.inSync || !o.extentsSuffice():
-		return o.commitTimers.movedNs + o.cfg.CommitIdleNs
+		return o.commitTimers.movedNs + commitIdleNs
 	}
 	return math.MaxInt64
 }

@@ -35,7 +35,6 @@ type Config struct {
 	DisconnectNs  int64 // a disk in W whose stream is broken this long is dropped; default 150 ms
 	FenceWaitNs   int64 // T of A.4 FENCING; default 3 s
 	ReadTimeoutNs int64 // after this time a read goes to other disks; default 300 ms
-	CommitIdleNs  int64 // after this time Commit is sent alone; default 20 ms
 	HistKept      int   // ranges of the history of epochs before it is trimmed; default 16
 	// First hold-off before a dropped disk is taken back; default 200 ms, doubling to 5 min.
 	RejoinBaseNs int64
@@ -97,7 +96,6 @@ func (c Config) withDefaults() Config {
 	def(&c.DisconnectNs, 150*ms)
 	def(&c.FenceWaitNs, 3*second)
 	def(&c.ReadTimeoutNs, 300*ms)
-	def(&c.CommitIdleNs, 20*ms)
 	def(&c.RejoinBaseNs, 200*ms)
 	def(&c.SettleNs, 6*second)
 	return c
