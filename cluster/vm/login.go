@@ -4,6 +4,7 @@ package vm
 
 import (
 	"context"
+	"net/http"
 
 	"clade/cluster/api"
 	"clade/cluster/client"
@@ -54,7 +55,8 @@ func (h *Host) Registered(ctx context.Context) (string, error) {
 // NameOf returns the name of the host with an NQN, or "".
 func (h *Host) NameOf(ctx context.Context, nqn string) (name string, err error) {
 	err = h.Current(ctx, func(node *client.Client) error {
-		hosts, err := node.Hosts(ctx)
+		var hosts []api.Host
+		err := node.Do(ctx, http.MethodGet, "/v1/hosts?brief=true", nil, &hosts)
 		for _, known := range hosts {
 			if known.NQN == nqn {
 				name = known.Name

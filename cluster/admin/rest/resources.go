@@ -275,7 +275,12 @@ func hostRoutes(r *router, s *service.Service) {
 		return created(s.PutHost(ctx, spec, replace))
 	}
 	handle(r, endpoint{"GET /v1/hosts", "listHosts", "List the hosts", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Host, error) {
+		func(ctx context.Context, in *struct {
+			Brief bool `query:"brief" doc:"Omit the volumes and connections, so the time does not depend on them"`
+		}) (int, []api.Host, error) {
+			if in.Brief {
+				return ok(s.HostsWithoutVolumes(ctx))
+			}
 			return ok(s.Hosts(ctx))
 		})
 	handle(r, endpoint{"POST /v1/hosts", "createHost", "Register a host", statusCreated},

@@ -33,6 +33,15 @@ func (s *Service) Hosts(ctx context.Context) ([]api.Host, error) {
 	return collect(st.Cluster.Hosts, st.hostOf), nil
 }
 
+// HostsWithoutVolumes is Hosts without judging every volume.
+func (s *Service) HostsWithoutVolumes(ctx context.Context) ([]api.Host, error) {
+	st, err := s.cluster.withoutVolumes().status(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return collect(st.Cluster.Hosts, st.hostOf), nil
+}
+
 // Host returns one host.
 func (s *Service) Host(ctx context.Context, name string) (*api.Host, error) {
 	st, h, err := lookUp(ctx, s.cluster.status, findHost, name)

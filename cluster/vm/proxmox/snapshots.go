@@ -106,7 +106,7 @@ func (s *storage) rollback(ctx context.Context) error {
 	}
 	snapshots, err := s.Cluster.Snapshots(ctx, byID(v))
 	for _, x := range snapshots {
-		if strings.HasPrefix(x.Name, undoPrefix) || x.Name == result.UndoSnapshot { // older nodes ignore the prefix
+		if strings.HasPrefix(x.Name, undoPrefix) || x.Name == result.UndoSnapshot { // an older owner ignores the prefix
 			_, failure := s.Cluster.DeleteSnapshot(ctx, byID(v), x.ID, api.ActionOptions{})
 			err = errors.Join(err, failure)
 		}
