@@ -90,8 +90,7 @@ func (s *storage) checkRollback(ctx context.Context) (*api.Volume, *api.Snapshot
 	return v, x, err
 }
 
-// rollback also deletes the snapshot that would undo it, because Proxmox never would, and those that
-// interrupted attempts have left.
+// rollback also deletes its undo snapshot, and those of interrupted attempts. Proxmox never would.
 func (s *storage) rollback(ctx context.Context) error {
 	v, x, err := s.checkRollback(ctx)
 	if err != nil {
