@@ -366,7 +366,8 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 		n.adminEnd(r, wire.Failed(errVolumeGone))
 	case mv.Trash != nil && r.Kind == "snapshot" && !allowedInTrash(r.Snapshot):
 		n.adminEnd(r, wire.Failed(n.group.State().CheckNotTrashed(r.Vol)))
-	case !n.group.State().OwnerLives(mv.Data):
+	case !n.group.State().OwnerLives(mv.Data): // usually for milliseconds, as whenever its pool grows
+		n.admin.sent(n.now-adminRetryNs+askAgainNs, r, 0)
 	case mv.Data.Owner != n.opt.ID:
 		if r.From == n.opt.ID {
 			n.peers.control(n.group.State(), mv.Data.Owner, &wire.PeerMessage{Admin: &r})

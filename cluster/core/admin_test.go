@@ -206,6 +206,16 @@ func TestAMisdirectedRequestAboutSnapshotsIsNotExecutedLater(t *testing.T) {
 	}
 }
 
+// Each growth of a pool starts a new epoch, which would otherwise stall a transfer for a second.
+func TestARequestGoesToTheNextOwnerImmediately(t *testing.T) {
+	r := servedBy(t, 3)
+	r.release(1)
+	r.ask(aboutSnapshots(1, wire.SnapshotList))
+	r.serveAt(1, 3)
+	r.pass(adminRetryNs / 10)
+	r.expect("receivers", r.receivers(isRequest), nodes{3})
+}
+
 func TestOnlyAServingOwnerExecutesARequest(t *testing.T) {
 	scrub := wire.AdminRequest{Kind: "scrub", Vol: 1}
 	t.Run("its lease has run out", func(t *testing.T) {
