@@ -84,13 +84,15 @@ func (m *Map) combine(o *op) bool {
 // uncachedAfterLeaves is the length from which a stream may bypass the cache: 16 MiB.
 const uncachedAfterLeaves = 8
 
-// bypassesCache reports whether a write belongs to a long stream that replaces stored blocks. An
-// overwrite in place reuses its cached rows, but this one would take new memory in every pass. A
-// write that ends within a block is cached, because the next one will complete that block.
+// bypassesCache reports whether a stream's write belongs to a transfer, which no host is waiting to
+// read, or to a long stream that replaces stored blocks. An overwrite in place reuses its cached
+// rows, but that one would take new memory in every pass. A write that ends within a block is
+// cached, because the next one will complete that block.
 func (m *Map) bypassesCache(o *op) bool {
 	long := o.write.behind >= uncachedAfterLeaves<<m.shape.fanBits
 	endsBlock := (o.off+o.bytes)%raid.BlockBytes == 0
-	return long && endsBlock && slices.ContainsFunc(m.change.items, func(x item) bool { return x.has })
+	replaces := long && slices.ContainsFunc(m.change.items, func(x item) bool { return x.has })
+	return endsBlock && (o.sent.background || replaces)
 }
 
 // accepts reports whether a change fits. The pieces of a request must not overlap.

@@ -166,21 +166,24 @@ func TestWhichWritesInFlightCanBeRetransmitted(t *testing.T) {
 	expect(t, "an unknown token", s.m.Repeats(99, filled(1), inOwner), false)
 }
 
-func TestOnlyALongOverwriteOfWholeBlocksBypassesTheCache(t *testing.T) {
+func TestOnlyTransfersAndLongOverwritesOfWholeBlocksBypassTheCache(t *testing.T) {
 	const long = uncachedAfterLeaves * leafBlocks
 	for name, c := range map[string]struct {
 		behind, l uint64
 		bytes     int
+		transfer  bool
 		bypasses  bool
 	}{
-		"a long stream":  {long, 0, raid.BlockBytes, true},
-		"a short one":    {long - 1, 0, raid.BlockBytes, false},
-		"into new space": {long, 1, raid.BlockBytes, false},
-		"half a block":   {long, 0, raid.BlockBytes / 2, false},
+		"a long stream":  {long, 0, raid.BlockBytes, false, true},
+		"a short one":    {long - 1, 0, raid.BlockBytes, false, false},
+		"into new space": {long, 1, raid.BlockBytes, false, false},
+		"half a block":   {long, 0, raid.BlockBytes / 2, false, false},
+		"a transfer":     {long - 1, 1, raid.BlockBytes, true, true},
 	} {
 		s := newVolumeWithA(t, takeNew)
 		s.m.ops.streams = writeStreams{{next: c.l, blocks: c.behind}}
-		s.m.Write(0, &raid.IO{Offset: c.l * raid.BlockBytes, Bytes: c.bytes, Data: filled(3)[:c.bytes]})
+		s.m.Write(0, &raid.IO{Offset: c.l * raid.BlockBytes, Bytes: c.bytes, Data: filled(3)[:c.bytes],
+			Background: c.transfer})
 		expect(t, name, slices.ContainsFunc(s.requests(), func(r Request) bool { return r.IO.Uncached > 0 }),
 			c.bypasses)
 	}

@@ -30,12 +30,22 @@ type streamReceiver struct {
 	volume *report.VolumeStatus
 }
 
+// postStream sends a stream to a volume, a record at a time. Without the buffer, net/http would
+// send chunks of 32 KiB, with three system calls for each.
+func postStream(ctx context.Context, node *Target, volume uint64, stream io.ReadCloser) (*http.Response, error) {
+	body := struct {
+		*bufio.Reader
+		io.Closer
+	}{bufio.NewReaderSize(stream, transfer.RecordBytesMax), stream}
+	return node.open(ctx, http.MethodPost, fmt.Sprint(lowlevel.PathReceive, "?volume=", volume), body)
+}
+
 // receive sends a stream to a volume. If it succeeds, all of the stream has been read, also if the
 // volume had it: so its sender succeeds, too.
 func (r streamReceiver) receive(ctx context.Context, one *transfer.Cutter) (got snapcopy.Received, err error) {
 	v := r.volume
 	stream := &lockedReader{r: one}
-	resp, err := r.node.open(ctx, http.MethodPost, fmt.Sprint(lowlevel.PathReceive, "?volume=", uint64(v.ID)), stream)
+	resp, err := postStream(ctx, r.node, uint64(v.ID), io.NopCloser(stream))
 	switch e, answered := errors.AsType[*api.Error](err); {
 	case answered && e.AtBytes != nil:
 		has, unknown := r.node.snapshots().list(ctx, v)

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -257,7 +256,7 @@ func (x *importer) send(ctx context.Context, stderr io.Writer, v *api.Volume, im
 		written <- err
 		_ = stream.CloseWithError(err) // it never fails
 	}()
-	resp, err := x.env.node.open(ctx, http.MethodPost, fmt.Sprint(lowlevel.PathReceive, "?volume=", v.ID), body)
+	resp, err := postStream(ctx, x.env.node, v.ID, body)
 	if err == nil {
 		defer resp.Body.Close() //nolint:errcheck // it was only read
 		err = json.NewDecoder(resp.Body).Decode(&snapcopy.Received{})
