@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"clade/cluster/admin/history"
+	"clade/cluster/local/clock"
 	"clade/cluster/timetext"
 	"clade/raid"
 )
@@ -64,7 +65,7 @@ type loadQuery struct {
 
 // readLoadQuery parses the parameters. If it returns false it has sent an error.
 func readLoadQuery(w http.ResponseWriter, req *http.Request) (q loadQuery, ok bool) {
-	nowMs := time.Now().UnixMilli()
+	nowMs := clock.Wall().UnixMilli()
 	q.UntilMs = nowMs
 	for _, p := range []struct {
 		name, meaning string
@@ -190,6 +191,6 @@ func (s *Server) trends(w http.ResponseWriter, req *http.Request) {
 		refuse(w, http.StatusServiceUnavailable, err)
 		return
 	}
-	trends, err := s.history.Trends(time.Now(), inventory.Space)
+	trends, err := s.history.Trends(clock.Wall(), inventory.Space)
 	conclude(w, trends, err, http.StatusServiceUnavailable)
 }

@@ -9,6 +9,7 @@ import (
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
 	"clade/cluster/daemon"
+	"clade/cluster/local/clock"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
 )
@@ -23,7 +24,7 @@ func (s *Server) recordHistory(ctx context.Context) {
 		if err != nil {
 			continue
 		}
-		stored, err := s.history.Sample(time.Now(), loads)
+		stored, err := s.history.Sample(clock.Wall(), loads)
 		if err != nil {
 			err = refusal.New("check the file system of the node's data directory; volumes are not affected", "%v", err)
 		}
@@ -38,10 +39,15 @@ func (s *Server) recordHistory(ctx context.Context) {
 			continue
 		}
 		s.history.SetInventory(inventory)
-		if trends, err := s.history.Trends(time.Now(), inventory.Space); err == nil {
+		if trends, err := s.history.Trends(clock.Wall(), inventory.Space); err == nil {
 			filling.update(trends, s.node.SetClusterNotice)
 		}
 	}
+}
+
+// answerPeer serves this node's history to another node.
+func (s *Server) answerPeer(q json.RawMessage) (reply json.RawMessage, isOurs bool, _ error) {
+	return s.history.Answer(clock.Wall(), q)
 }
 
 // fillHistory copies missing records from other nodes after the start, and after each gap.
@@ -66,7 +72,7 @@ func (s *Server) fillFromPeers(ctx context.Context) {
 		if n.ID == s.node.Identity().Node || n.State != "up" || answered == enough {
 			continue
 		}
-		err := s.history.Fill(ctx, time.Now, func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
+		err := s.history.Fill(ctx, clock.Wall, func(ctx context.Context, q json.RawMessage) (json.RawMessage, error) {
 			poll.Sleep(ctx, 20*time.Millisecond) // a new node copies a whole year
 			ctx, cancel := context.WithTimeout(ctx, requestTimeout)
 			defer cancel()

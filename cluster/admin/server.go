@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -73,7 +72,7 @@ func Serve(opt Options) func(*daemon.Runtime) (io.Closer, error) {
 		manager.Backups.Agents = s.agents
 		s.resources, s.manager = rest.Routes(manager), manager
 		s.open(ctx)
-		r.AnswerPeers(func(q json.RawMessage) (json.RawMessage, bool, error) { return s.history.Answer(time.Now(), q) })
+		r.AnswerPeers(s.answerPeer)
 		s.wg.Go(func() { s.recordHistory(ctx) })
 		s.wg.Go(func() { s.fillHistory(ctx) })
 		s.wg.Go(func() { s.agents.watch(ctx) })

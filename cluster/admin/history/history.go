@@ -68,6 +68,9 @@ func (h *History) Sample(now time.Time, loads []wire.Load) (stored bool, err err
 func (h *History) NeedsInventory() bool {
 	h.mu.Lock()
 	defer h.mu.Unlock()
+	if h.minute.Seconds == 0 { // a node that has just started, or is cut off, knows too little
+		return false
+	}
 	for id := range h.minute.volumes {
 		if _, known := h.names[id]; !known {
 			return true
