@@ -153,10 +153,13 @@ func TestManyDisksOfProxmox(t *testing.T) {
 		began := time.Now()
 		p.A.Sh(fmt.Sprintf("%s\nfor n in $(seq %d %d); do activate $n & done; wait\n"+
 			"cat /tmp/failures; [ ! -s /tmp/failures ]", activate, next, next+count-1))
-		t.Logf("%d disks took %.1f s, with %d connected", count, time.Since(began).Seconds(), next-100)
+		took := time.Since(began)
+		p.A.Sh("clade version") // shows how slow the emulated CPU is at this point
+		t.Logf("%d disks took %.1f s, with %d connected; 'clade version' took %.1f s",
+			count, took.Seconds(), next-100, (time.Since(began) - took).Seconds())
 		next += count
 	}
-	for _, count := range []int{1, 1, 30, 1, 30, 30, 7, 1} {
+	for _, count := range []int{1, 1, 1, 1, 30, 30, 30, 6, 1, 1, 1} {
 		connect(count)
 	}
 	p.A.Sh(fmt.Sprintf("cd /dev/clade/pve/vm; "+
