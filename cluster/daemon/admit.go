@@ -218,7 +218,9 @@ func (r *Runtime) addKeys(ctx context.Context, q *wire.AdminRequest) error {
 		if err != nil {
 			return err
 		}
-		q.Command = &membership.SetFeatureLevel{Level: c.Level, Keys: keys, Physical: c.Physical}
+		withKeys := *c
+		withKeys.Keys = keys
+		q.Command = &withKeys
 	case *membership.NodeKey:
 		switch {
 		case c.Node == r.id.Node:
