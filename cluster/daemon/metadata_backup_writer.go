@@ -15,6 +15,7 @@ import (
 	"clade/aoe/link"
 	"clade/cluster/core/diskpolicy"
 	"clade/cluster/core/report"
+	"clade/cluster/daemon/disks"
 	"clade/cluster/daemon/disks/runner"
 	"clade/cluster/daemon/inbox"
 	"clade/cluster/local/clock"
@@ -152,7 +153,9 @@ func (k *copyKeeper) tell() {
 			What: fmt.Sprintf("disk %d (%s) is too small for a metadata backup", x.Disk.ID, x.Disk.Path)}
 		if x.Err != nil {
 			p.Do, p.What = "if this message stays, replace the disk",
-				fmt.Sprintf("disk %d (%s) cannot store a metadata backup: %v", x.Disk.ID, x.Disk.Path, x.Err)
+				fmt.Sprintf("disk %d (%s) cannot store a metadata backup: %v", x.Disk.ID, x.Disk.Path,
+					disks.Cause(x.Err))
+			p.Cause = report.DiskKey(x.Disk.ID)
 		}
 		out = append(out, p)
 	}

@@ -53,6 +53,7 @@ type local struct {
 	found  found
 	size   deviceSize
 	drive  *driveWatch // nil: it was never open
+	err    error       // of the last attempt to open it, for the log
 
 	replayed atomic.Int32 // percent, while it is being opened
 }
@@ -226,7 +227,7 @@ func (m *Manager) Follow(s *membership.State) {
 	for _, d := range m.policy.Disks {
 		if d.News {
 			d.News = false
-			m.opt.Log.Error("disk unusable", "path", d.Path, "err", d.Err, "do", d.Do)
+			m.opt.Log.Error("disk unusable", "path", d.Path, "err", d.Err, "do", d.Do, "cause", m.lastError(d))
 		}
 	}
 	now := clock.BootNs()
@@ -237,6 +238,14 @@ func (m *Manager) Follow(s *membership.State) {
 		}
 	}
 	m.forget(s)
+}
+
+// lastError returns why a path could last not be opened, with the whole chain of errors, or nil.
+func (m *Manager) lastError(d *diskpolicy.Disk) error {
+	if x := m.locals[d]; x != nil {
+		return x.err
+	}
+	return nil
 }
 
 // convertAgainNs is the time between two attempts to bring a disk to the newest format.
@@ -291,7 +300,7 @@ func (m *Manager) probe(x *local) {
 // probed takes what a probe has found.
 func (m *Manager) probed(x *local) {
 	f := x.found
-	x.dev, x.found = f.dev, found{}
+	x.dev, x.found, x.err = f.dev, found{}, f.err
 	var headless *headlessError
 	if errors.As(f.err, &headless) && headless.left.Cluster != [16]byte{} {
 		x.Ident = headless.left.Identity
@@ -367,7 +376,7 @@ func (m *Manager) lateBytes(cache config.ByteSize) int {
 func (m *Manager) opened(s *local) {
 	x := s.found
 	state := m.opt.Node.State()
-	s.found = found{}
+	s.found, s.err = found{}, x.err
 	if m.policy.Opened(clock.BootNs(), state, s.Disk, trouble(s.Disk, x.err)); s.State != diskpolicy.Open {
 		m.Follow(state)
 		return
@@ -411,7 +420,7 @@ func (m *Manager) Event(now int64, e *runner.Event) {
 	m.closed[s.Path] = e.Runner.Done()
 	m.policy.Failed(now, s.Disk, failure(s.Disk, e.Failed))
 	m.opt.Log.Error("disk failed", "disk", s.ID, "path", s.Path, "err", e.Failed)
-	m.tell(s.ID, false, nil, "failed: "+e.Failed.Error())
+	m.tell(s.ID, false, nil, "failed: "+s.Err)
 }
 
 func (m *Manager) report(c membership.DiskSetState) {

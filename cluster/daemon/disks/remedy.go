@@ -8,6 +8,7 @@ import (
 	"os"
 	"os/user"
 	"strconv"
+	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -68,7 +69,7 @@ func trouble(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
 	if err == nil {
 		return nil
 	}
-	return &diskpolicy.Trouble{Err: err, Do: remedy(d, err), Cut: cut(err)}
+	return &diskpolicy.Trouble{Err: Cause(err), Do: remedy(d, err), Cut: cut(err)}
 }
 
 // cut reports whether a disk's cable, controller or power may be the cause of an error.
@@ -79,7 +80,7 @@ func cut(err error) bool {
 
 // failure describes why a disk has failed that was in use.
 func failure(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
-	err = rootCause(err)
+	err = Cause(err)
 	if noRoom(err) {
 		return &diskpolicy.Trouble{Err: err, Do: remedy(d, err), Soon: true}
 	}
@@ -89,8 +90,15 @@ func failure(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
 			"if it has another name now (see lsblk): clade disk attach %d PATH", d.ID, d.ID)}
 }
 
-// rootCause returns the end of a chain of errors. The node's log has the whole chain.
-func rootCause(err error) error {
+// Cause returns what an operator needs of a disk's error, which is usually the end of its chain.
+// The node's log has the whole chain.
+func Cause(err error) error {
+	switch {
+	case errors.Is(err, store.ErrUnread):
+		return fmt.Errorf("it %w", store.ErrUnread)
+	case errors.Is(err, store.ErrTooSmall), errors.Is(err, store.ErrGeneration): // these come with numbers
+		return errors.New(strings.TrimPrefix(err.Error(), "store: "))
+	}
 	for {
 		inner := errors.Unwrap(err)
 		if several, ok := err.(interface{ Unwrap() []error }); ok && len(several.Unwrap()) > 0 {

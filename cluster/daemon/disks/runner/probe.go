@@ -11,6 +11,9 @@ const (
 // the disk. Call it regularly in the core's goroutine.
 func (w *Disk) Probe(nowNs int64) {
 	g := &w.gauges
+	if g.doubted.Load() && w.TryWrite() { // a worn SSD may only refuse writes, which no read would show
+		g.doubted.Store(false)
+	}
 	switch ageNs := nowNs - g.probedNs.Load(); {
 	case g.probing.Load() && ageNs >= probeHangsNs:
 		w.TryWrite() // a write that hangs too is reported as a stall

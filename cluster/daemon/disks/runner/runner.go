@@ -604,7 +604,7 @@ func (w *Disk) KeepCopy(data []byte) error {
 	w.syncing--
 	w.disk.EndCopy(job, err)
 	if err != nil {
-		w.gauges.probedNs.Store(0) // the device may be dead, so probe it immediately
+		w.gauges.doubted.Store(true)
 	}
 	if w.over() {
 		w.ring() // run waits for the last job

@@ -28,6 +28,7 @@ type gauges struct {
 	advanced atomic.Bool // a call of the disk has returned since the last sample
 	probing  atomic.Bool
 	probedNs atomic.Int64 // when the last probe began
+	doubted  atomic.Bool  // a metadata backup has failed since
 }
 
 func (w *Disk) publish(load store.Load) {
@@ -56,14 +57,16 @@ func (w *Disk) TakeSample(nowNs int64) health.Sample {
 	return s
 }
 
-// TryWrite makes the disk write an empty journal group, to measure its speed, unless it is busy.
-func (w *Disk) TryWrite() {
+// TryWrite makes the disk write an empty journal group, to see whether and how fast it writes.
+// It returns false if the disk is busy.
+func (w *Disk) TryWrite() bool {
 	if !w.tryHold() {
-		return
+		return false
 	}
 	defer w.release()
 	if !w.over() {
 		w.disk.Seal()
 		w.startJobs(w.PostNow)
 	}
+	return true
 }
