@@ -34,7 +34,7 @@ type recorder struct {
 type eventObject struct {
 	slot   membership.Slot
 	disk   raid.DiskID
-	blocks bool // the event is about repaired blocks
+	blocks string // what has happened to blocks, if the event is about some: see blockEvents
 }
 
 type repeats struct {
@@ -166,7 +166,7 @@ func (x *recorder) observed(c *core.Event) {
 	default:
 		return
 	}
-	if x.isRepeat(c, &e) {
+	if x.isRepeat(c, &e, time.Now()) {
 		return
 	}
 	x.Record(e)
@@ -178,22 +178,26 @@ func (x *recorder) noteProblems(p *picture) {
 		Own: p.ownAlerts()})
 }
 
+// blockEvents names the kinds of events of which a bad disk causes one for each block.
+var blockEvents = map[raid.OwnerEventKind]string{raid.EventRepaired: "repairs", raid.EventOdd: "repairs",
+	raid.EventUnreadable: "reports of unreadable blocks"}
+
 // isRepeat keeps a fault that is reported many times a second from displacing the history.
-// Repairs of blocks count as repeats of each other, and the next one that is recorded sums them up.
-func (x *recorder) isRepeat(c *core.Event, e *api.Event) bool {
+// Events about blocks count as repeats of each other, and the next that is recorded sums them up.
+func (x *recorder) isRepeat(c *core.Event, e *api.Event, now time.Time) bool {
 	if c.Kind == core.EventLeader {
 		return false
 	}
-	object := eventObject{c.Slot, c.Disk, c.Owner == raid.EventRepaired || c.Owner == raid.EventOdd}
+	object := eventObject{c.Slot, c.Disk, blockEvents[c.Owner]}
 	last := x.last[object]
-	if (object.blocks || last.message == e.Message) && time.Since(last.since) < repeatAfter {
+	if (object.blocks != "" || last.message == e.Message) && now.Sub(last.since) < repeatAfter {
 		last.omitted++
 		x.last[object] = last
 		return true
 	}
-	x.last[object] = repeats{message: e.Message, since: time.Now()}
-	if object.blocks && last.omitted > 0 {
-		e.Message += fmt.Sprintf("; and %d more repairs since the previous event", last.omitted)
+	x.last[object] = repeats{message: e.Message, since: now}
+	if object.blocks != "" && last.omitted > 0 {
+		e.Message += fmt.Sprintf("; and %d more %s since the previous event", last.omitted, object.blocks)
 	}
 	return false
 }

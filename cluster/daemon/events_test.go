@@ -6,12 +6,16 @@ import (
 	"path/filepath"
 	"reflect"
 	"slices"
+	"strings"
 	"testing"
+	"time"
 
 	"clade/cluster/api"
+	"clade/cluster/core"
 	"clade/cluster/core/events"
 	"clade/cluster/core/report"
 	"clade/cluster/local/datadir"
+	"clade/raid"
 )
 
 func (n *labNode) name() string { return fmt.Sprint("n", n.index+1) }
@@ -78,4 +82,28 @@ func TestEveryNodeAccountsForEveryFailoverAndCommand(t *testing.T) {
 	}
 	l.startAll()
 	agree()
+}
+
+func TestEventsAboutManyBlocksAreCombined(t *testing.T) {
+	x, now := &recorder{last: map[eventObject]repeats{}}, time.Now()
+	var recorded []string
+	offer := func(c core.Event, message string) {
+		if e := (api.Event{Message: message}); !x.isRepeat(&c, &e, now) {
+			recorded = append(recorded, e.Message)
+		}
+	}
+	for block := range 300 {
+		offer(core.Event{Owner: raid.EventRepaired, Disk: 1}, fmt.Sprint("disk 1 block ", block))
+		offer(core.Event{Owner: raid.EventRepaired, Disk: 2}, fmt.Sprint("disk 2 block ", block))
+		offer(core.Event{Owner: raid.EventUnreadable, Disk: 1}, fmt.Sprint("lost block ", block))
+	}
+	offer(core.Event{Disk: 1}, "disk 1 failed")
+	if !slices.Equal(recorded, []string{"disk 1 block 0", "disk 2 block 0", "lost block 0", "disk 1 failed"}) {
+		t.Fatalf("recorded %q", recorded)
+	}
+	now = now.Add(repeatAfter)
+	offer(core.Event{Owner: raid.EventRepaired, Disk: 1}, "disk 1 block 300")
+	if last := recorded[len(recorded)-1]; !strings.Contains(last, "299 more") {
+		t.Errorf("the next event does not count the omitted ones: %s", last)
+	}
 }
