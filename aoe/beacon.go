@@ -17,6 +17,7 @@ type NodeBeacon struct {
 	Path    uint8
 	Seq     uint64
 	Shelf   uint16 // of the cluster; ShelfWildcard: an older release, which does not send it
+	Quorum  bool   // the node is a working member of a quorum; older releases never say so
 }
 
 // AppendNodeBeacon appends the broadcast frame of a beacon from the given source address.
@@ -31,7 +32,7 @@ func AppendNodeBeacon(dst []byte, src MAC, b NodeBeacon) []byte {
 	dst = append(dst, b.Path)
 	dst = binary.BigEndian.AppendUint64(dst, b.Seq)
 	dst = binary.BigEndian.AppendUint16(dst, ^b.Shelf) // older releases have zeros there
-	return pad(dst, from)
+	return pad(appendBeaconEnd(dst, b, BeaconShelves{}), from)
 }
 
 // ParseNodeBeacon reads a beacon frame; ok is false for anything else.
@@ -43,5 +44,6 @@ func ParseNodeBeacon(f []byte) (b NodeBeacon, ok bool) {
 	if len(f) >= 53 {
 		b.Shelf = ^binary.BigEndian.Uint16(f[51:])
 	}
+	b.Quorum = beaconFlags(f)&beaconQuorum != 0
 	return b, true
 }

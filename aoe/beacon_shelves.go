@@ -6,6 +6,9 @@ import "encoding/binary"
 // numbers. Earlier releases send zeros there, and ignore what they receive.
 const beaconShelvesAt = 53
 
+// beaconQuorum is NodeBeacon.Quorum in the byte of flags that may follow the lists of shelves.
+const beaconQuorum = 1
+
 // BeaconShelves are the shelves of a cluster besides NodeBeacon.Shelf. Each list has at most 255.
 type BeaconShelves struct {
 	Claimed []uint16
@@ -16,13 +19,33 @@ type BeaconShelves struct {
 func AppendNodeBeaconShelves(dst []byte, src MAC, b NodeBeacon, shelves BeaconShelves) []byte {
 	from := len(dst)
 	dst = AppendNodeBeacon(dst, src, b)[:from+beaconShelvesAt]
+	return pad(appendBeaconEnd(dst, b, shelves), from)
+}
+
+// appendBeaconEnd appends the lists of shelves and the flags.
+func appendBeaconEnd(dst []byte, b NodeBeacon, shelves BeaconShelves) []byte {
 	dst = append(dst, uint8(len(shelves.Claimed)), uint8(len(shelves.Sought)))
 	for _, list := range [][]uint16{shelves.Claimed, shelves.Sought} {
 		for _, number := range list {
 			dst = binary.BigEndian.AppendUint16(dst, number)
 		}
 	}
-	return pad(dst, from)
+	if b.Quorum {
+		dst = append(dst, beaconQuorum)
+	}
+	return dst
+}
+
+// beaconFlags returns the flags of a node beacon, or 0 if it has none.
+func beaconFlags(f []byte) byte {
+	if len(f) < beaconShelvesAt+2 {
+		return 0
+	}
+	at := beaconShelvesAt + 2 + 2*(int(f[beaconShelvesAt])+int(f[beaconShelvesAt+1]))
+	if at >= len(f) {
+		return 0
+	}
+	return f[at]
 }
 
 // ParseBeaconShelves reads the further shelves from a frame that ParseNodeBeacon accepts.

@@ -34,7 +34,7 @@ type Volume struct {
 	Layout         string      `json:"layout" doc:"Data and parity shards, such as 2+1"`
 	FailureDomain  string      `json:"failure_domain" doc:"rack, machine, node or disk"`
 	Health         string      `json:"health" doc:"healthy, degraded, receiving, suspended, down or lost"`
-	Condition      string      `json:"condition,omitempty" doc:"damaged, full (writes wait) or stopped (replica)"`
+	Condition      string      `json:"condition,omitempty" doc:"damaged, full, unreachable or stopped (replica)"`
 	Node           string      `json:"node" doc:"The node that serves the volume; empty if there is none"`
 	Access         string      `json:"access" doc:"Who may use the volume: open, hosts or nobody"`
 	Hosts          []string    `json:"hosts" doc:"Names of the attached hosts"`

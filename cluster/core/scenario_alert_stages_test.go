@@ -24,6 +24,9 @@ type alertLab struct {
 	slowDisk raid.DiskID
 	wasSlow  bool
 	sent     []alerts.Message
+
+	secondCut      bool // node 3's second SAN path, in a lab with two
+	separateUplink bool // otherwise the receiver is on the cluster network
 }
 
 func newAlertLab(l *lab) *alertLab {
@@ -51,7 +54,7 @@ func (a *alertLab) step(times int, stepNs int64) {
 			}
 			m.Step(&alerts.Observation{NowNs: a.clockNs, WallMs: 1e12 + a.clockNs/ms, Status: statuses[i],
 				Channels: []alerts.Channel{alerts.Webhook}})
-			connected := len(a.boxes[i].conns) > 0 // the receiver is on the cluster network too
+			connected := len(a.boxes[i].conns) > 0 || a.separateUplink
 			a.exchange(i)
 			if x := m.Next(alerts.Webhook); x != nil && connected {
 				a.sent = append(a.sent, *x)
@@ -71,6 +74,11 @@ func (a *alertLab) exchange(i int) {
 // watch runs the cluster and the machines together.
 func (a *alertLab) watch(seconds int) {
 	for range seconds {
+		for _, b := range a.boxes {
+			if a.paths == 2 { // the lab only knows the first
+				b.input(func(now int64) { b.node.PathState(now, 1, b.id != 3 || !a.secondCut, true) })
+			}
+		}
 		if a.slowDisk != 0 {
 			a.measure(1, a.slowDisk, slowWriteUs)
 		} else {
@@ -128,10 +136,10 @@ func (a *alertLab) walk(object string, stages []alertStage) {
 }
 
 // everyOrder returns the permutations of three stages.
-func everyOrder(s [3]alertStage) (orders [][]alertStage) {
+func everyOrder[T any](s [3]T) (orders [][]T) {
 	for i := range s {
 		a, b, c := s[i], s[(i+1)%3], s[(i+2)%3]
-		orders = append(orders, []alertStage{a, b, c}, []alertStage{a, c, b})
+		orders = append(orders, []T{a, b, c}, []T{a, c, b})
 	}
 	return orders
 }
@@ -171,20 +179,34 @@ func TestAlertsFollowEveryOrderOfStages(t *testing.T) {
 			a.box(3).plug(plugged)
 		}
 	}
-	for object, stages := range map[string][3]alertStage{
-		"disk-3": {{"", disk(0, false)}, {"is slow", disk(3, false)},
-			{"is missing; volume e7.1 (v1) has no redundancy left", disk(0, true)}},
-		"node-3": {{"", node(false, false)}, {"cut off from the cluster network", node(true, false)},
-			{"is down", node(false, true)}},
-		"node-3-san": {{"", san(false, true)}, {"no other node receives frames", san(true, true)},
-			{"no carrier", san(false, false)}},
+	cut := func(first, second bool) func(*alertLab) {
+		return func(a *alertLab) {
+			a.box(3).plug(!first)
+			a.secondCut = second
+		}
+	}
+	for _, c := range []struct {
+		object string
+		paths  int
+		stages [3]alertStage
+	}{
+		{"disk-3", 1, [3]alertStage{{"", disk(0, false)}, {"is slow", disk(3, false)},
+			{"is missing; volume e7.1 (v1) has no redundancy left", disk(0, true)}}},
+		{"node-3", 1, [3]alertStage{{"", node(false, false)}, {"cut off from the cluster network", node(true, false)},
+			{"is down", node(false, true)}}},
+		{"node-3-san", 1, [3]alertStage{{"", san(false, true)}, {"no other node receives frames", san(true, true)},
+			{"no carrier", san(false, false)}}},
+		{"node-3-san", 2, [3]alertStage{{"SAN path 0", cut(true, false)}, {"SAN path 1", cut(false, true)},
+			{"no working SAN path", cut(true, true)}}},
 	} {
-		for i, order := range everyOrder(stages) {
-			t.Run(fmt.Sprint(object, "/", i), func(t *testing.T) {
+		for i, order := range everyOrder(c.stages) {
+			t.Run(fmt.Sprintf("%s/paths=%d/%d", c.object, c.paths, i), func(t *testing.T) {
 				t.Parallel()
-				l := runningLab(t, 3)
+				l := newLab(t, 3)
+				l.paths = c.paths
+				l.found()
 				l.create(1, 2, 1)
-				newAlertLab(l).walk(object, order)
+				newAlertLab(l).walk(c.object, order)
 			})
 		}
 	}
@@ -193,34 +215,101 @@ func TestAlertsFollowEveryOrderOfStages(t *testing.T) {
 // Hosts fill a thin volume, and other volumes are deleted to make space.
 func TestAlertsFollowTheSpaceOfAVolume(t *testing.T) {
 	t.Parallel()
-	l := newLab(t, 3)
-	l.diskMiB = 64
-	l.found()
-	other := func(slot membership.Slot, mib uint64) func(*alertLab) {
-		id := l.must(1, &membership.Create{Slot: slot, Name: fmt.Sprint("v", slot), SizeBytes: mib << 20,
-			Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}, Identity: membership.Identity{MACs: 1}}).Volume
-		return func(*alertLab) { l.operate(1, wire.AdminRequest{Kind: "delete", Vol: id}) }
-	}
-	vol, host, blocks := l.createThin(1, 1<<30), l.station(1), uint64(0)
-	deleteSmall, deleteLarge := other(2, 6), other(3, 72)
-	fillTo := func(percent int) func(*alertLab) {
-		return func(*alertLab) {
-			for ; l.space().Percent < percent; blocks += 256 {
-				host.fillFast(1, blocks, blocks+256, 1)
+	for _, order := range everyOrder([3]int{80, 93, 100}) {
+		t.Run(fmt.Sprint(order), func(t *testing.T) {
+			t.Parallel()
+			l := newLab(t, 3)
+			l.diskMiB = 48
+			l.found()
+			vol, host, blocks := l.createThin(1, 1<<30), l.station(1), uint64(0)
+			var others []raid.VolumeID
+			for i, mib := range []uint64{6, 6, 60} {
+				others = append(others, l.must(1, &membership.Create{Slot: membership.Slot(i + 2),
+					Name: fmt.Sprint("other", i), SizeBytes: mib << 20, Identity: membership.Identity{MACs: 1},
+					Layout: raid.Layout{K: 2, M: 1, UnitBytes: 4096}}).Volume)
 			}
+			reach := func(percent int) func(*alertLab) {
+				return func(*alertLab) {
+					for l.space().Percent > percent+3 && len(others) > 0 {
+						l.operate(1, wire.AdminRequest{Kind: "delete", Vol: others[0]})
+						others = others[1:]
+					}
+					for ; l.space().Percent < min(percent, 93); blocks += 128 {
+						host.fillFast(1, blocks, blocks+128, 1)
+					}
+					for ; percent == 100 && !l.space().Full; l.air = nil {
+						for range 64 {
+							l.transmit(nil, host.write(1, 8*blocks, 1)) // the last ones get no answer
+							l.pass(2 * ms)
+							blocks++
+						}
+					}
+				}
+			}
+			says := map[int]string{80: "has used 8", 93: "has used 9", 100: "out of space"}
+			var stages []alertStage
+			for _, percent := range append(order, 0) {
+				stages = append(stages, alertStage{says[percent], reach(percent)})
+			}
+			newAlertLab(l).walk(fmt.Sprintf("volume-%d-room", vol), stages)
+		})
+	}
+}
+
+func TestAlertsFollowTheBackupsOfAGroup(t *testing.T) {
+	t.Parallel()
+	for _, order := range everyOrder([3]string{"", "is failing", "overdue"}) {
+		t.Run(fmt.Sprintf("%q", order), func(t *testing.T) {
+			t.Parallel()
+			l, wallMs := newBackupLab(t), int64(1e12)
+			backUp := func(failure string) {
+				x := l.groups().Backups.Series[0]
+				run := membership.RunRef{Series: x.ID, Number: x.Number + 1, Stamp: membership.Stamp{TimeMs: wallMs}}
+				l.must(1, &membership.BackupBegin{RunRef: run, Committed: x.Committed, Kind: membership.RunScheduled})
+				if failure == "" {
+					l.must(1, &membership.BackupCommit{RunRef: run, Run: fmt.Sprint("run", run.Number), Backups: 1,
+						Backup: &membership.LastBackup{TimeMs: wallMs}})
+				}
+				l.must(1, &membership.BackupEnd{RunRef: run, Error: failure})
+			}
+			var stages []alertStage
+			for _, says := range order {
+				stages = append(stages, alertStage{says, func(*alertLab) {
+					l.setWall(wallMs)
+					switch backUp(""); says {
+					case "is failing":
+						backUp("connection refused")
+					case "overdue":
+						wallMs += 37 * 3600_000
+						l.setWall(wallMs)
+					}
+				}})
+			}
+			newAlertLab(l.lab).walk("backup-group-1-nas", stages)
+		})
+	}
+}
+
+// The node may still reach the receiver, through a third network.
+func TestAPulledClusterCableSendsOneAlert(t *testing.T) {
+	t.Parallel()
+	for name, san := range map[string]bool{"the SAN works": true, "the node hears nothing": false} {
+		l := runningLab(t, 3)
+		l.create(1, 2, 1)
+		a := newAlertLab(l)
+		a.separateUplink = true
+		l.box(3).plug(san)
+		l.isolate(l.box(3), true)
+		a.watch(5)
+		a.step(30, 9*second)
+		if san && len(a.sent) != 1 {
+			t.Errorf("%s: sent %+v", name, a.sent)
+		}
+		a.step(60, 9*second) // the others might not have reached the receiver
+		if len(a.sent) != 2 || strings.Contains(fmt.Sprint(a.sent), "not served") {
+			t.Errorf("%s: sent %+v", name, a.sent)
 		}
 	}
-	overfill := func(a *alertLab) {
-		for ; !l.space().Full; a.air = nil {
-			for range 64 {
-				l.transmit(nil, host.write(1, 8*blocks, 1)) // the last ones get no answer
-				l.pass(2 * ms)
-				blocks++
-			}
-		}
-	}
-	newAlertLab(l).walk(fmt.Sprintf("volume-%d-room", vol), []alertStage{{"has used 8", fillTo(80)},
-		{"has used 9", fillTo(93)}, {"has used 8", deleteSmall}, {"out of space", overfill}, {"", deleteLarge}})
 }
 
 func TestADiskIsNotResolvedByTheLossOfItsNode(t *testing.T) {

@@ -52,6 +52,7 @@ type Change string
 const (
 	Worse    Change = "worse"
 	Improved Change = "improved"
+	Changed  Change = "changed" // to another problem that is as bad
 )
 
 const (
@@ -66,9 +67,10 @@ type Alert struct {
 	Node raid.NodeID `json:"node,omitempty"` // the only node that knows the problem; 0: all do
 	What string      `json:"what"`
 	Do   string      `json:"do"`
-	// Short forms of What, for the beginning of a message. The previous release has none.
+	// What in parts, in the order of a message. The previous release has none of them.
 	Headline string `json:"headline,omitempty"`
 	Risk     string `json:"risk,omitempty"`
+	Details  string `json:"details,omitempty"`
 
 	// How bad its latest message said things are.
 	Ranks    map[string]report.Rank `json:"ranks,omitempty"`     // of its causes, by object

@@ -29,6 +29,8 @@ type Message struct {
 	Key       string
 	Summary   string // what has happened and what is at risk, in a few words
 	What, Do  string
+	Details   string // what What adds to Summary
+	Unhealthy int    // at an end: the volumes that are still degraded or not served
 	Urgent    bool
 	Cluster   string
 	Origin    string // the node that alone knows the problem; empty: all do
@@ -161,8 +163,8 @@ func (m *Machine) message(a *Alert, c Channel) *Message {
 	x := &Message{Event: a.Event, Key: a.Key, What: a.What, Do: a.Do, Urgent: len(a.Urgent) > 0,
 		Cluster: o.Status.Name, Origin: o.NodeName(a.Node), BeganMs: a.BeganMs,
 		LastedSec: max(o.WallMs-a.BeganMs, 0) / 1000, id: a.ID, stage: a.Stage}
-	x.Summary = cmp.Or(a.Headline, a.What)
-	if a.Risk != "" && (a.Open() || a.Sent[c] == 0) { // volumes may still resync when the cause is gone
+	x.Summary, x.Details = cmp.Or(a.Headline, a.What), a.Details
+	if a.Risk != "" && (a.Open() || a.Sent[c] == 0) {
 		x.Summary += "; " + a.Risk
 	}
 	switch {
@@ -174,13 +176,20 @@ func (m *Machine) message(a *Alert, c Channel) *Message {
 		x.Event, x.stage = Begin, a.Stage-1
 	case !a.Open():
 		x.LastedSec = max(a.RaisedMs-a.BeganMs, 0) / 1000
+		for name := range m.cluster.objects { // they may still resync when the cause is gone
+			if a.RiskRank > 0 && report.IsVolumeHealth(name) {
+				x.Unhealthy++
+			}
+		}
 	}
 	return x
 }
 
 // serves reports whether the cluster serves volumes, or could if it had any.
 func serves(o *Observation) bool {
-	served := func(v report.VolumeStatus) bool { return v.Health == "healthy" || v.Health == "degraded" }
+	served := func(v report.VolumeStatus) bool {
+		return (v.Health == "healthy" || v.Health == "degraded") && v.Condition != report.Unreachable
+	}
 	return o.serving() && (len(o.Status.Volumes) == 0 || slices.ContainsFunc(o.Status.Volumes, served))
 }
 

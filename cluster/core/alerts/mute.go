@@ -40,6 +40,6 @@ func (m *Machine) muted() bool { return m.MutedUntilMs() != 0 }
 // muteNotice is what the status says during a mute.
 func (m *Machine) muteNotice() report.Problem {
 	return report.Problem{Key: "alerts-muted", Alerting: report.Alerting{Quiet: report.QuietChoice},
-		What: "alerts are muted for another " + report.About((m.MutedUntilMs()-m.now.WallMs)*msNs),
+		What: "alerts are muted for another " + report.RoughDuration((m.MutedUntilMs()-m.now.WallMs)*msNs),
 		Do:   "to end that now: clade alert mute off"}
 }

@@ -2,6 +2,7 @@ package alerts
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -14,7 +15,7 @@ const (
 	// burst is the most alerts that one step raises. The rest are summed up in the last.
 	burst = 5
 	// Limits of an alert's texts, so that it fits into a push notification.
-	briefBytes, whatBytes, doBytes = 160, 700, 500
+	briefBytes, detailBytes, whatBytes, doBytes = 160, 300, 700, 500
 )
 
 // calm reports whether passing problems are to be expected: a node is rebooting, or the nodes are
@@ -136,12 +137,15 @@ func (m *Machine) restate(t *tracker, a *Alert, e Event, change Change) {
 	if len(problems) == 0 {
 		return
 	}
-	causes, ranks := a.Causes, a.Ranks
+	causes, ranks, risk := a.Causes, a.Ranks, a.RiskRank
 	t.describe(a, report.Findings(problems))
 	for _, key := range causes {
 		if name := report.ObjectOf(key); a.Ranks[name] == 0 && t.node == 0 && m.now.Status.Hides(name) {
 			a.Causes, a.Ranks[name] = append(a.Causes, key), max(ranks[name], 1)
 		}
+	}
+	if change == Improved && maps.Equal(a.Ranks, ranks) && a.RiskRank >= risk && !slices.Equal(a.Causes, causes) {
+		change = Changed
 	}
 	m.advance(a, e)
 	a.Change = change
@@ -170,6 +174,8 @@ func (t *tracker) describe(a *Alert, findings []report.Finding) {
 	_, do := first.Text()
 	a.What, a.Do = clip(strings.Join(texts, "; "), whatBytes), clip(do, doBytes)
 	a.Headline, a.Risk = clip(first.Headline(), briefBytes), clip(first.Risk(), briefBytes)
+	details := slices.DeleteFunc(append([]string{first.Details()}, texts[1:]...), func(s string) bool { return s == "" })
+	a.Details = clip(strings.Join(details, "; "), detailBytes)
 	if len(findings) > 1 {
 		a.Headline += fmt.Sprintf(" (1 of %d problems)", len(findings))
 	}

@@ -47,7 +47,7 @@ type object struct {
 // openAlert is what a tracker remembers of an open alert, by its id.
 type openAlert struct {
 	seenNs int64 // when one of its causes last existed, or could not be observed
-	trueNs int64 // when things were last as bad as its latest message says
+	trueNs int64 // when things were last as its latest message says, or worse
 }
 
 func newTracker(node raid.NodeID) tracker {
@@ -144,7 +144,8 @@ func (t *tracker) compare(o *Observation, book *Book) {
 			if x != nil || hidden {
 				times.seenNs = o.NowNs
 			}
-			asBad = asBad && (hidden || (x != nil && x.worst >= a.Ranks[name]))
+			same := x != nil && x.worst == a.Ranks[name] && t.problems[key] != nil
+			asBad = asBad && (hidden || same || (x != nil && x.worst > a.Ranks[name]))
 		}
 		if asBad || !o.serving() {
 			times.trueNs = o.NowNs

@@ -26,6 +26,21 @@ func (f *Finding) Risk() string {
 	return cmp.Or(worst.headline, firstClauses(worst.What, riskBytes))
 }
 
+// Details returns what Text says beyond the headline and the risk; empty: nothing.
+func (f *Finding) Details() string {
+	var texts []string
+	if f.What != f.Headline() {
+		texts = append(texts, f.What)
+	}
+	risk := f.Risk()
+	for _, e := range f.Effects {
+		if e.What != risk && (e.headline == "" || e.headline != risk) {
+			texts = append(texts, e.What)
+		}
+	}
+	return strings.Join(texts, "; ")
+}
+
 // briefly replaces the headline, which is otherwise the beginning of What.
 func (p *Problem) briefly(headline string) *Problem {
 	p.headline = headline

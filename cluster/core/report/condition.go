@@ -6,12 +6,17 @@ import (
 	"clade/cluster/api"
 )
 
+// Unreachable is the condition of a served volume whose hosts have no SAN path to any node.
+const Unreachable = "unreachable"
+
 // markConditions names what makes I/O wait or fail on volumes that are served. Their Health only
 // says whether their disks are in sync.
 func markConditions(volumes []VolumeStatus) {
 	for i := range volumes {
 		switch v := &volumes[i]; {
 		case v.Health != "healthy" && v.Health != "degraded":
+			v.Condition = ""
+		case v.Condition == Unreachable:
 		case v.Scrub.Lost > 0 || v.lostMapBytes() > 0:
 			v.Condition = "damaged"
 		case v.Space != nil && v.Space.Full:

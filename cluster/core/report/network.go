@@ -39,3 +39,32 @@ func (w *View) cutOffNodes(out *Status) (nodes []*NodeStatus) {
 	}
 	return nodes
 }
+
+// cutOffProblem reports that this node has no quorum, while the SAN shows that others have one.
+func (w *View) cutOffProblem(out *Status) {
+	name := nodeName(w.State, w.Self)
+	out.add(QuorumKey, "check its cluster cable, its switch port and its interface (ip -br link); "+
+		"for the state of the volumes, run clade status on another node",
+		"no quorum on node %s: it is cut off from the cluster network. The other nodes have a quorum, "+
+			"and are heard on the SAN", name).urgent().
+		briefly("node " + name + " is cut off from the cluster network").
+		risking("the other nodes have a quorum").blind = true
+}
+
+// deferToQuorum keeps a node that may be cut off from saying that volumes are not served. If it
+// knows that the others have a quorum, it leaves the alert to them. It still sends its own later,
+// because it may be the only node that reaches the receiver.
+func (w *View) deferToQuorum(out *Status) {
+	if !slices.ContainsFunc(out.Problems, func(p Problem) bool { return p.blind }) {
+		return
+	}
+	for i := range out.Problems {
+		p := &out.Problems[i]
+		if p.Cause == QuorumKey && (w.SAN.HearsQuorum || IsVolumeHealth(p.Key)) {
+			p.Unlisted = true
+		}
+		if w.SAN.HearsQuorum {
+			p.after(max(p.PatienceNs, passingNs))
+		}
+	}
+}

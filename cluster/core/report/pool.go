@@ -192,8 +192,11 @@ func (s *Status) poolProblems() {
 		do = space.trashFirst(do) + advice[space]
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
+		if r.Full || r.Percent >= spaceUrgentPercent {
+			s.quietCapacity(v.Class)
+		}
 		switch {
-		case r.Full:
+		case r.Full, r.AvailableBytes == 0 && !r.expendable: // it is no better if the waiting writes have failed
 			s.add(key+"full", do, "volume %s (%s) is out of space: writes that need more wait, and fail after two "+
 				"minutes; what was written is safe",
 				v.Address, v.Name).urgent().among("volumes are out of space", v.Address)

@@ -24,6 +24,7 @@ type Problem struct {
 	Alerting
 
 	deadPath bool   // a SAN path is down
+	blind    bool   // this node cannot tell whether the volumes that it has lost sight of are served
 	replayed int    // progress of a disk's journal replay, in percent; 0: none
 	fallback string // the end of Do, which still applies if the problem is listed under its cause
 
@@ -84,6 +85,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.copyProblems(out)
 	w.stopProblems(out, due)
 	out.explain()
+	w.deferToQuorum(out)
 	w.keepOneRemedy(out)
 	rackReport{out, w.State}.roomsProblem()
 	WorstFirst(out.Problems)
@@ -94,7 +96,8 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 func (s *Status) judge() {
 	// A volume in the trash has no hosts, so its outage only degrades the cluster.
 	stopped := func(v VolumeStatus) bool {
-		return v.Trash == nil && (v.Health == "down" || v.Health == "suspended" || v.Health == "lost")
+		return v.Trash == nil &&
+			(v.Health == "down" || v.Health == "suspended" || v.Health == "lost" || v.Condition == Unreachable)
 	}
 	switch {
 	case s.Leader == 0 || slices.ContainsFunc(s.Volumes, stopped):

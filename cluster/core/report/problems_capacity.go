@@ -55,5 +55,14 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 		what, c.Overcommit)
 }
 
+// quietCapacity keeps a full cluster or class from sending a second alert beside that of a volume.
+func (s *Status) quietCapacity(class membership.DiskClass) {
+	for i := range s.Problems {
+		if p := &s.Problems[i]; p.Key == CapacityKey || p.Key == CapacityKey+"-"+string(class) {
+			p.quiet(QuietInfo)
+		}
+	}
+}
+
 // overcommitMax is the overcommitment up to which a nearly full cluster is still healthy.
 const overcommitMax = 1.1

@@ -116,6 +116,10 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 	if moved {
 		start = "check that this node reaches the others"
 	}
+	if w.SAN.HearsQuorum && !moved {
+		w.cutOffProblem(out)
+		return false
+	}
 	const meanwhile = "until then no volume is served, and hosts keep trying"
 	// A node that hears no other cannot tell whether the others have a quorum.
 	self, ifAlone := out.Node(out.Self), ""
@@ -129,6 +133,10 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 	} else {
 		p := out.add("quorum", start+". A majority of the voters must be up; "+meanwhile,
 			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
+		if ifAlone != "" && !sanWorks(self.Paths) {
+			p.briefly("no quorum: node " + self.Name + " hears no other node").
+				risking("no volume is served, unless only " + self.Name + " is cut off").blind = true
+		}
 		switch {
 		case len(running) > 0:
 		case there == 1 && self != nil && len(self.Paths) > 0 && !sanWorks(self.Paths):

@@ -35,18 +35,23 @@ func hasCarrier(x NodeStatus) bool {
 	return x.State == "up" && slices.ContainsFunc(x.Paths, func(p wire.PathReport) bool { return p.Carrier })
 }
 
-// markDeadSAN makes the problems of the SAN paths urgent if no node has one left. The volumes still
-// have their owners and disks then, so no other problem says that their hosts are stalled.
+// markDeadSAN makes the problems of the SAN paths urgent if no node has one left, and marks the
+// volumes that only AoE hosts use. These keep their owners and disks, so their health stays.
 func (w *View) markDeadSAN(out *Status) {
 	needsSAN := func(v *membership.Volume) bool { return plan.Needed(w.State, v)&plan.AoE != 0 }
 	if out.Leader == 0 || slices.ContainsFunc(out.Nodes, hasCarrier) ||
 		!slices.ContainsFunc(w.State.Volumes, needsSAN) {
 		return
 	}
+	for i := range out.Volumes {
+		if v := &out.Volumes[i]; v.Served() && plan.Needed(w.State, w.State.Volumes[i]) == plan.AoE {
+			v.Condition = Unreachable
+		}
+	}
 	const outage = "AoE hosts cannot reach any volume"
 	for i := range out.Problems {
 		if p := &out.Problems[i]; p.deadPath {
-			if p.Do == cableAdvice {
+			if p.Do == cableAdvice || p.Do == cablesAdvice {
 				p.Do = "check the SAN's switch, then the cables"
 			}
 			p.Do += "; until then " + outage
@@ -55,7 +60,26 @@ func (w *View) markDeadSAN(out *Status) {
 	}
 }
 
-const cableAdvice = "check its cable or switch port"
+const (
+	cableAdvice  = "check its cable or switch port"
+	cablesAdvice = "check its network cards, cables and switch ports"
+)
+
+// carrierProblem reports a SAN path without a carrier. The loss of a node's last path is worse than
+// that of its first.
+func (s *Status) carrierProblem(x *NodeStatus, path int) {
+	p := s.add(PathKey(x.ID, path), cableAdvice, "node %s has no carrier on SAN path %d", x.Name, path).
+		among(fmt.Sprintf("nodes have no carrier on SAN path %d", path), x.Name)
+	p.deadPath = true
+	if sanWorks(x.Paths) {
+		p.risking("hosts have one path less")
+		return
+	}
+	p.risking("AoE hosts cannot reach it").stage(1)
+	if len(x.Paths) > 1 {
+		p.briefly("node " + x.Name + " has no working SAN path left").Do = cablesAdvice
+	}
+}
 
 // interfaceProblem reports a SAN path that is down because of its interface, not its cable.
 func (s *Status) interfaceProblem(x *NodeStatus, p int) {
@@ -70,8 +94,12 @@ func (s *Status) interfaceProblem(x *NodeStatus, p int) {
 		what, do = "is administratively down", "on the node: "+refusal.Shell("ip", "link", "set", name, "up")
 	}
 	cause := fmt.Sprintf("%d: the interface %s %s", p, name, what)
-	s.add(PathKey(x.ID, p), do, "node %s cannot use SAN path %s", x.Name, cause).
-		among("nodes cannot use SAN path "+cause, x.Name).deadPath = true
+	problem := s.add(PathKey(x.ID, p), do, "node %s cannot use SAN path %s", x.Name, cause).
+		among("nodes cannot use SAN path "+cause, x.Name)
+	problem.deadPath = true
+	if !sanWorks(x.Paths) {
+		problem.stage(1)
+	}
 }
 
 // pathProblems reports the SAN paths of a node that carry no volume, or not every one.
@@ -82,12 +110,7 @@ func (s *Status) pathProblems(x *NodeStatus, addresses membership.Addresses) {
 		case !path.Carrier && path.Fault != "":
 			s.interfaceProblem(x, p)
 		case !path.Carrier:
-			risk := "AoE hosts cannot reach it"
-			if sanWorks(x.Paths) {
-				risk = "hosts have one path less"
-			}
-			s.add(PathKey(x.ID, p), cableAdvice, "node %s has no carrier on SAN path %d", x.Name, p).risking(risk).
-				among(fmt.Sprintf("nodes have no carrier on SAN path %d", p), x.Name).deadPath = true
+			s.carrierProblem(x, p)
 		case !path.MTUOK:
 			s.add(fmt.Sprintf("%s-mtu-%d", nodeKey(x), p),
 				fmt.Sprintf("raise the MTU of the interface to %d", aoe.MTUFor(s.SectorCount)),

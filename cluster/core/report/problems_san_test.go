@@ -210,7 +210,11 @@ func TestHostsInTrouble(t *testing.T) {
 func TestALostCarrierIsUrgentOnlyIfNoNodeHasOne(t *testing.T) {
 	unplugAll := func(w *scene) { w.eachPath(func(p *wire.PathReport) { p.Carrier = false }) }
 	risk := func(w *scene) string {
-		f := Findings(Judge(w.View).Problems)[0]
+		s := Judge(w.View)
+		f := Findings(s.Problems)[0]
+		if stalled := s.Volumes[0].HealthText() == Unreachable; stalled != f.Urgent || stalled != (s.Health == "down") {
+			t.Errorf("the cluster is %s, and its volume %s: %s", s.Health, s.Volumes[0].HealthText(), f.What)
+		}
 		if f.Urgent {
 			return "urgent: " + f.Risk() + " -> " + f.Do
 		}

@@ -58,6 +58,8 @@ func (t ClusterTime) clock() clustertime.Clock {
 type SANView struct {
 	Paths int
 	Plan9 []aoe.MAC // hosts that lose data at the next long stall
+
+	HearsQuorum bool // another node's beacons say that it is a working member of a quorum
 }
 
 // OwnLog describes this node's Raft log.

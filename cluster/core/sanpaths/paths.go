@@ -47,6 +47,10 @@ type Watch struct {
 	shelves  shelves
 	others   []Other
 	soughtNs int64 // when this node last looked for other targets; 0: it is due
+
+	// Quorum says that this node is a working member of a quorum. Its beacons repeat that.
+	Quorum   bool
+	quorumNs int64 // when another node's beacon last said so; 0: never
 }
 
 // New returns a Watch whose ports have no carrier yet.
@@ -160,8 +164,12 @@ func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
 // LastBeacon returns the beacon that was sent last, without its path. Serving MACs are announced
 // with it too, so that switches learn where they are.
 func (w *Watch) LastBeacon() aoe.NodeBeacon {
-	return aoe.NodeBeacon{Cluster: w.cfg.Cluster, Node: uint64(w.cfg.Node), Seq: w.seq, Shelf: w.cfg.Shelf}
+	return aoe.NodeBeacon{Cluster: w.cfg.Cluster, Node: uint64(w.cfg.Node), Seq: w.seq, Shelf: w.cfg.Shelf,
+		Quorum: w.Quorum}
 }
+
+// HearsQuorum reports whether another node has just said that it is a working member of a quorum.
+func (w *Watch) HearsQuorum(nowNs int64) bool { return w.quorumNs != 0 && nowNs-w.quorumNs < second }
 
 func (w *Watch) sends(path int) bool { return path < len(w.cfg.MACs) && w.ports[path].carrier }
 
@@ -188,6 +196,9 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 		}
 	}
 	p.beaconNs = nowNs
+	if b.Quorum {
+		w.quorumNs = nowNs
+	}
 	if h := w.heardFrom(nowNs, s, node, b.Path); h != nil {
 		if p.droppedSince(h.rxNs) {
 			h.loss.excuse(b.Seq)

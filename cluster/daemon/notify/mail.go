@@ -20,7 +20,8 @@ import (
 
 // sendMail sends to one recipient. It never falls back to a connection without encryption, or to an
 // unverified certificate.
-func sendMail(ctx context.Context, t *membership.MailTarget, password, to string, x *alerts.Message) error {
+func (n *Notifier) sendMail(ctx context.Context, all *membership.AlertTargets, to string, x *alerts.Message) error {
+	t, password := &all.Mail, all.Secrets.MailPassword
 	m := mail.NewMsg()
 	if err := errors.Join(m.From(t.From), m.To(to)); err != nil {
 		return err
@@ -41,7 +42,7 @@ func sendMail(ctx context.Context, t *membership.MailTarget, password, to string
 	}
 	// The greeting may need the connection's address. Besides, the library would leave its own
 	// connection open after a failed login, and does not notice a cancellation.
-	conn, err := (&net.Dialer{Timeout: sendTimeout}).DialContext(ctx, "tcp", t.Server)
+	conn, err := n.dialMail(ctx, "tcp", t.Server)
 	if err != nil {
 		return err
 	}

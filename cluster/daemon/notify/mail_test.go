@@ -3,6 +3,7 @@ package notify
 import (
 	"bufio"
 	"bytes"
+	"context"
 	"crypto/x509"
 	"encoding/pem"
 	"io"
@@ -10,11 +11,14 @@ import (
 	"net"
 	"net/http/httptest"
 	"net/mail"
+	"net/textproto"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"clade/cluster/core/alerts"
 	"clade/integration/need"
@@ -110,4 +114,35 @@ func TestTheGreetingIsAFullNameOrAnAddress(t *testing.T) {
 			t.Errorf("%s at %s greets with %s", c.hostname, c.local, got)
 		}
 	}
+}
+
+// A server may scan a mail before it confirms. To retry meanwhile would deliver a copy.
+func TestMailWaitsForALateConfirmation(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		client, server := net.Pipe()
+		defer client.Close()
+		go func() {
+			defer server.Close()
+			c := textproto.NewConn(server)
+			c.PrintfLine("220 ready")
+			for line, err := c.ReadLine(); err == nil; line, err = c.ReadLine() {
+				switch line {
+				case "DATA":
+					c.PrintfLine("354 continue")
+					c.ReadDotBytes()
+					time.Sleep(time.Minute)
+				case "QUIT": // a lost farewell is no failure either
+					return
+				}
+				c.PrintfLine("250 ok")
+			}
+		}()
+		n := testNotifier("")
+		n.dialMail = func(context.Context, string, string) (net.Conn, error) { return client, nil }
+		targets := &membership.AlertTargets{
+			Mail: membership.MailTarget{From: "clade@example.org", Server: "127.0.0.1:25", TLS: "none"}}
+		if failure := n.send(t.Context(), alerts.MailTo("ops@example.org"), targets, hostile); failure != "" {
+			t.Error(failure)
+		}
+	})
 }

@@ -11,6 +11,7 @@ import (
 	"context"
 	"encoding/json"
 	"log/slog"
+	"net"
 	"slices"
 	"strings"
 	"sync"
@@ -61,6 +62,8 @@ type Notifier struct {
 	opt   Options
 	files files // only Run uses them
 
+	dialMail func(ctx context.Context, network, address string) (net.Conn, error)
+
 	mu      sync.Mutex
 	machine *alerts.Machine
 	now     *alerts.Observation // nil before the first step
@@ -72,7 +75,7 @@ type Notifier struct {
 // New returns a Notifier that continues where the node's previous process stopped.
 func New(opt Options) *Notifier {
 	n := &Notifier{opt: opt, files: files{dir: opt.Dir, log: opt.Log}, sending: map[alerts.Channel]bool{},
-		peers: map[raid.NodeID]*peer{}}
+		peers: map[raid.NodeID]*peer{}, dialMail: (&net.Dialer{Timeout: sendTimeout}).DialContext}
 	book, stamp := n.files.load()
 	n.machine = alerts.New(opt.Self, book, stamp)
 	return n
@@ -174,7 +177,7 @@ func (n *Notifier) send(ctx context.Context, c alerts.Channel, t *membership.Ale
 	case alerts.Heartbeat:
 		err = callHeartbeat(ctx, t.Secrets.Heartbeat)
 	case alerts.Mail:
-		err = sendMail(ctx, &t.Mail, t.Secrets.MailPassword, address, x)
+		err = n.sendMail(ctx, t, address, x)
 	case alerts.Command:
 		err = n.runCommand(ctx, x)
 	}

@@ -5,6 +5,7 @@ import (
 	"io"
 	"log/slog"
 	"mime"
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -21,7 +22,8 @@ var hostile = &alerts.Message{Event: alerts.Begin, Key: "node-3", Cluster: "läb
 	What: "node $(exit 1); \"<!channel>\" is `down`", Do: "clade status", Urgent: true}
 
 func testNotifier(command string) *Notifier {
-	return &Notifier{opt: Options{Command: command, Log: slog.New(slog.DiscardHandler)}}
+	return &Notifier{opt: Options{Command: command, Log: slog.New(slog.DiscardHandler)},
+		dialMail: new(net.Dialer).DialContext}
 }
 
 func TestTheCommandGetsTextsAsText(t *testing.T) {

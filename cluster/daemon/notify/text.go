@@ -34,6 +34,8 @@ func title(x *alerts.Message) string {
 	switch {
 	case x.Change == alerts.Improved:
 		kind = "improved, but unresolved"
+	case x.Change == alerts.Changed:
+		kind = "changed, but unresolved"
 	case x.Change == alerts.Worse && urgent:
 		kind = "worse, URGENT"
 	case x.Change == alerts.Worse:
@@ -52,14 +54,18 @@ func body(x *alerts.Message) string {
 	case alerts.Test:
 		return text
 	case alerts.End:
-		return text + "\nThis is over. It lasted " + age + "."
+		text += "\nThis is over. It lasted " + age + "."
+		if x.Unhealthy > 0 {
+			text += fmt.Sprintf("\nVolumes that are not healthy yet: %d. See: clade status", x.Unhealthy)
+		}
+		return text
 	}
 	if x.Do != "" {
 		text += "\nWhat to do: " + oneLine(x.Do)
 	}
 	text += "\nIt began " + age + " ago."
-	if x.What != summary(x) {
-		text += "\nDetails: " + oneLine(x.What)
+	if x.Details != "" {
+		text += "\nDetails: " + oneLine(x.Details)
 	}
 	return text
 }
