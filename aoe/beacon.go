@@ -17,7 +17,10 @@ type NodeBeacon struct {
 	Path    uint8
 	Seq     uint64
 	Shelf   uint16 // of the cluster; ShelfWildcard: an older release, which does not send it
-	Quorum  bool   // the node is a working member of a quorum; older releases never say so
+
+	// Older releases say neither.
+	Quorum      bool // the node is a working member of a quorum
+	SendsAlerts bool // it has a target for alerts that is not failing
 }
 
 // AppendNodeBeacon appends the broadcast frame of a beacon from the given source address.
@@ -44,6 +47,7 @@ func ParseNodeBeacon(f []byte) (b NodeBeacon, ok bool) {
 	if len(f) >= 53 {
 		b.Shelf = ^binary.BigEndian.Uint16(f[51:])
 	}
-	b.Quorum = beaconFlags(f)&beaconQuorum != 0
+	flags := beaconFlags(f)
+	b.Quorum, b.SendsAlerts = flags&beaconQuorum != 0, flags&beaconSendsAlerts != 0
 	return b, true
 }

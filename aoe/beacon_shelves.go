@@ -6,8 +6,11 @@ import "encoding/binary"
 // numbers. Earlier releases send zeros there, and ignore what they receive.
 const beaconShelvesAt = 53
 
-// beaconQuorum is NodeBeacon.Quorum in the byte of flags that may follow the lists of shelves.
-const beaconQuorum = 1
+// A byte with these flags of a NodeBeacon may follow the lists of shelves.
+const (
+	beaconQuorum byte = 1 << iota
+	beaconSendsAlerts
+)
 
 // BeaconShelves are the shelves of a cluster besides NodeBeacon.Shelf. Each list has at most 255.
 type BeaconShelves struct {
@@ -30,10 +33,17 @@ func appendBeaconEnd(dst []byte, b NodeBeacon, shelves BeaconShelves) []byte {
 			dst = binary.BigEndian.AppendUint16(dst, number)
 		}
 	}
+	var flags byte
 	if b.Quorum {
-		dst = append(dst, beaconQuorum)
+		flags |= beaconQuorum
 	}
-	return dst
+	if b.SendsAlerts {
+		flags |= beaconSendsAlerts
+	}
+	if flags == 0 {
+		return dst
+	}
+	return append(dst, flags)
 }
 
 // beaconFlags returns the flags of a node beacon, or 0 if it has none.

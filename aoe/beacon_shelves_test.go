@@ -12,7 +12,7 @@ func TestBeaconShelves(t *testing.T) {
 		t.Error("the beacon of a cluster with one shelf has changed")
 	}
 	for _, want := range []BeaconShelves{{}, {Sought: []uint16{0}}, {[]uint16{9, 31207, 65534}, []uint16{3, 4}}} {
-		b.Quorum = !b.Quorum
+		b.Quorum, b.SendsAlerts = !b.Quorum, b.Quorum
 		frame := AppendNodeBeaconShelves(nil, src, b, want)
 		if got, ok := ParseNodeBeacon(frame); !ok || got != b || !reflect.DeepEqual(ParseBeaconShelves(frame), want) {
 			t.Errorf("%v: got %+v with %v", want, got, ParseBeaconShelves(frame))

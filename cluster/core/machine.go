@@ -20,6 +20,7 @@ type Machine struct {
 	ClusterMbit int // the speed of the cluster network's interface; 0: unknown
 
 	NoBackupAgent bool // see wire.ProcessReport
+	SendsAlerts   bool // see aoe.NodeBeacon
 
 	Saturation wire.Saturation // replaced, never changed
 	Notices    []wire.Notice   // likewise

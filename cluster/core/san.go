@@ -66,7 +66,7 @@ func (n *Node) PathDropped(nowNs int64, path int) {
 
 // sanStep sends the frames by which nodes watch the SAN.
 func (n *Node) sanStep() {
-	n.san.Quorum = n.lease.Valid(n.now)
+	n.san.Quorum, n.san.SendsAlerts = n.lease.Valid(n.now), n.Machine().SendsAlerts
 	for _, f := range n.san.Step(n.now, n.group.State()) {
 		n.ready.Frames = append(n.ready.Frames,
 			front.TxFrame{Path: f.Path, Header: f.Data, Payload: n.front.Filling(f.Filling)})

@@ -27,6 +27,8 @@ type alertLab struct {
 
 	secondCut      bool // node 3's second SAN path, in a lab with two
 	separateUplink bool // otherwise the receiver is on the cluster network
+
+	offline []raid.NodeID // they cannot reach the receiver
 }
 
 func newAlertLab(l *lab) *alertLab {
@@ -54,12 +56,16 @@ func (a *alertLab) step(times int, stepNs int64) {
 			}
 			m.Step(&alerts.Observation{NowNs: a.clockNs, WallMs: 1e12 + a.clockNs/ms, Status: statuses[i],
 				Channels: []alerts.Channel{alerts.Webhook}})
-			connected := len(a.boxes[i].conns) > 0 || a.separateUplink
+			b := a.boxes[i]
+			connected := (len(b.conns) > 0 || a.separateUplink) && !slices.Contains(a.offline, b.id)
+			b.node.Machine().SendsAlerts = m.SendsAlerts()
 			a.exchange(i)
 			if x := m.Next(alerts.Webhook); x != nil && connected {
 				a.sent = append(a.sent, *x)
 				m.Done(alerts.Webhook, x, "")
 				a.exchange(i)
+			} else if x != nil {
+				m.Done(alerts.Webhook, x, "no route")
 			}
 		}
 	}
@@ -290,24 +296,58 @@ func TestAlertsFollowTheBackupsOfAGroup(t *testing.T) {
 	}
 }
 
-// The node may still reach the receiver, through a third network.
-func TestAPulledClusterCableSendsOneAlert(t *testing.T) {
+// The nodes may still reach the receiver, through a third network.
+func TestAFailureOfTheClusterNetworkSendsOneAlert(t *testing.T) {
 	t.Parallel()
-	for name, san := range map[string]bool{"the SAN works": true, "the node hears nothing": false} {
+	for name, c := range map[string]struct {
+		cut, offline []raid.NodeID
+		noSAN        bool
+		says         []string
+	}{
+		"a cable": {cut: []raid.NodeID{1}, says: []string{"n1 is cut off from the cluster network; volume"}},
+		"a cable, and the others cannot send": {cut: []raid.NodeID{3}, offline: []raid.NodeID{1, 2},
+			says: []string{"the other nodes have a quorum"}},
+		"the switch": {cut: []raid.NodeID{1, 2}, says: []string{"has failed; volume e7.1 (v1) is not served"}},
+		"the switch, and the first cannot send": {cut: []raid.NodeID{1, 2}, offline: []raid.NodeID{1},
+			says: []string{"has failed"}},
+		// Nothing can tell node 3 that the others have sent an alert, or that they serve.
+		"both cables": {cut: []raid.NodeID{3}, noSAN: true, says: []string{"n3 is down", "node n3 has no carrier"}},
+	} {
 		l := runningLab(t, 3)
 		l.create(1, 2, 1)
 		a := newAlertLab(l)
-		a.separateUplink = true
-		l.box(3).plug(san)
-		l.isolate(l.box(3), true)
-		a.watch(5)
-		a.step(30, 9*second)
-		if san && len(a.sent) != 1 {
+		a.separateUplink, a.offline = true, c.offline
+		for _, id := range c.cut {
+			l.box(id).plug(!c.noSAN)
+			l.isolate(l.box(id), true)
+		}
+		a.watch(35)
+		a.step(100, 9*second)
+		sent := fmt.Sprint(a.sent)
+		lacks := func(text string) bool { return !strings.Contains(sent, text) }
+		served := len(c.cut) == 1
+		if len(a.sent) != len(c.says) || slices.ContainsFunc(c.says, lacks) || lacks("not served") != served {
 			t.Errorf("%s: sent %+v", name, a.sent)
 		}
-		a.step(60, 9*second) // the others might not have reached the receiver
-		if len(a.sent) != 2 || strings.Contains(fmt.Sprint(a.sent), "not served") {
-			t.Errorf("%s: sent %+v", name, a.sent)
+	}
+}
+
+func TestAVolumeThatADeadSANHasStoppedIsNotBlamedOnItsDisk(t *testing.T) {
+	l := runningLab(t, 3)
+	l.create(1, 2, 1)
+	owner := l.server(1)
+	l.other(owner).pull(true)
+	l.pass(2 * second)
+	for _, b := range l.boxes {
+		b.plug(false)
+	}
+	owner.kill()
+	owner.start(true)
+	l.pass(5 * second)
+	s := l.box(1).status()
+	for _, f := range report.Findings(s.Problems) {
+		if aboutSAN := strings.Contains(f.What, "SAN"); f.Urgent != aboutSAN || s.Volumes[0].Health != "down" {
+			t.Errorf("the volume is %s: %+v", s.Volumes[0].Health, f)
 		}
 	}
 }

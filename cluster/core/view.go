@@ -51,7 +51,8 @@ func (n *Node) viewOfNodes(nowNs int64) *report.View {
 		Connected: slices.Clone(n.peers.conn), Open: slices.Clone(n.disks.open), Reach: slices.Clone(n.reach()),
 		Notes:          slices.Clone(n.disks.notes),
 		BeatsPerSecond: int(second / n.opt.HeartbeatNs)}
-	w.SAN = report.SANView{Paths: n.opt.Paths, Plan9: n.front.Plan9(nowNs), HearsQuorum: n.san.HearsQuorum(nowNs)}
+	w.SAN = report.SANView{Paths: n.opt.Paths, Plan9: n.front.Plan9(nowNs), HearsQuorum: n.san.HearsQuorum(nowNs),
+		HearsSender: n.san.HearsSender(nowNs)}
 	w.WallMs, w.News = n.ClusterTimeMs(nowNs), report.News(n.admin.news)
 	w.Zones = n.book.clock.zones
 	ownAheadMs := n.book.machine.wallMs(nowNs) - w.WallMs

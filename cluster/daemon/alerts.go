@@ -23,9 +23,10 @@ func newNotifier(r *Runtime) *notify.Notifier {
 		have, err := r.Credentials(ctx)
 		return have.Alerts, err
 	}
+	announce := func(sends bool) { r.inbox.Put(func() { r.node.Machine().SendsAlerts = sends }) }
 	return notify.New(notify.Options{Self: r.id.Node, Node: r.id.Name, Cluster: r.id.ClusterName, Dir: r.opt.Dir,
 		Command: r.cfg.Notify, Log: r.log, Look: r.looks.forAlerts, Targets: targets, Ask: ask,
-		Record: r.events.Record})
+		Record: r.events.Record, Announce: announce})
 }
 
 // Notifier returns what sends this node's alerts.

@@ -185,6 +185,13 @@ func (m *Machine) message(a *Alert, c Channel) *Message {
 	return x
 }
 
+// SendsAlerts reports whether this node has a channel for alerts that is not failing.
+func (m *Machine) SendsAlerts() bool {
+	return m.now != nil && slices.ContainsFunc(m.now.Channels, func(c Channel) bool {
+		return c != Heartbeat && m.book.Nodes[m.self].Channels[c].Failure == ""
+	})
+}
+
 // serves reports whether the cluster serves volumes, or could if it had any.
 func serves(o *Observation) bool {
 	served := func(v report.VolumeStatus) bool {

@@ -174,8 +174,8 @@ func (t *tracker) describe(a *Alert, findings []report.Finding) {
 	_, do := first.Text()
 	a.What, a.Do = clip(strings.Join(texts, "; "), whatBytes), clip(do, doBytes)
 	a.Headline, a.Risk = clip(first.Headline(), briefBytes), clip(first.Risk(), briefBytes)
-	details := slices.DeleteFunc(append([]string{first.Details()}, texts[1:]...), func(s string) bool { return s == "" })
-	a.Details = clip(strings.Join(details, "; "), detailBytes)
+	texts[0] = first.Details()
+	a.Details = clip(strings.TrimPrefix(strings.Join(texts, "; "), "; "), detailBytes)
 	if len(findings) > 1 {
 		a.Headline += fmt.Sprintf(" (1 of %d problems)", len(findings))
 	}

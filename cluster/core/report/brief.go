@@ -19,7 +19,7 @@ func (p *Problem) Headline() string { return cmp.Or(p.headline, firstClauses(p.W
 // Risk says in a few words what the finding means for volumes; empty: the headline says it all.
 func (f *Finding) Risk() string {
 	volumes := matching(f.Effects, func(p Problem) bool { return IsVolumeHealth(p.Key) })
-	if len(volumes) == 0 {
+	if len(volumes) == 0 || f.risk == sanOutage {
 		return f.risk
 	}
 	worst := slices.MaxFunc(volumes, func(a, b Problem) int { return cmp.Compare(a.Rank(), b.Rank()) })

@@ -56,10 +56,14 @@ func (s *Status) explain() {
 			}
 		}
 	}
-	deadPath := deadPathKey(s.Problems)
+	deadPath, sanDead := deadPathKey(s.Problems), !slices.ContainsFunc(s.Nodes, hasCarrier)
 	for i := range s.Volumes {
 		v := &s.Volumes[i]
 		causes[volumeKey(v.ID)] = s.lacks(v, keys, deadPath)
+		hasDisks := v.Forcing != nil && v.Forcing.Needless
+		if sanDead && deadPath != "" && v.Health == "down" && v.PossibleOwners == nil && hasDisks {
+			causes[volumeKey(v.ID)] = deadPath // a missing disk would only degrade it
+		}
 		if keys["quorum"] && v.Health == "down" {
 			causes[volumeKey(v.ID)] = "quorum"
 		}

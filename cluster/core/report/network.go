@@ -51,20 +51,21 @@ func (w *View) cutOffProblem(out *Status) {
 		risking("the other nodes have a quorum").blind = true
 }
 
-// deferToQuorum keeps a node that may be cut off from saying that volumes are not served. If it
-// knows that the others have a quorum, it leaves the alert to them. It still sends its own later,
-// because it may be the only node that reaches the receiver.
-func (w *View) deferToQuorum(out *Status) {
-	if !slices.ContainsFunc(out.Problems, func(p Problem) bool { return p.blind }) {
+// deferToOthers is for a node without a quorum. If it may be the one that is cut off, it does not
+// say that volumes are not served. And it leaves the alert to a node that it hears on the SAN, for
+// as long as that node's deliveries succeed.
+func (w *View) deferToOthers(out *Status) {
+	if out.Leader != 0 || w.majorityAnswers(out.Nodes) {
 		return
 	}
+	blind := slices.ContainsFunc(out.Problems, func(p Problem) bool { return p.blind })
 	for i := range out.Problems {
 		p := &out.Problems[i]
-		if p.Cause == QuorumKey && (w.SAN.HearsQuorum || IsVolumeHealth(p.Key)) {
+		if blind && p.Cause == QuorumKey && (w.SAN.HearsQuorum || IsVolumeHealth(p.Key)) {
 			p.Unlisted = true
 		}
-		if w.SAN.HearsQuorum {
-			p.after(max(p.PatienceNs, passingNs))
+		if w.SAN.HearsSender {
+			p.after(max(p.PatienceNs, hourNs))
 		}
 	}
 }

@@ -85,7 +85,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.copyProblems(out)
 	w.stopProblems(out, due)
 	out.explain()
-	w.deferToQuorum(out)
+	w.deferToOthers(out)
 	w.keepOneRemedy(out)
 	rackReport{out, w.State}.roomsProblem()
 	WorstFirst(out.Problems)

@@ -48,20 +48,20 @@ func (w *View) markDeadSAN(out *Status) {
 			v.Condition = Unreachable
 		}
 	}
-	const outage = "AoE hosts cannot reach any volume"
 	for i := range out.Problems {
 		if p := &out.Problems[i]; p.deadPath {
 			if p.Do == cableAdvice || p.Do == cablesAdvice {
 				p.Do = "check the SAN's switch, then the cables"
 			}
-			p.Do += "; until then " + outage
-			p.urgent().risking(outage)
+			p.Do += "; until then " + sanOutage
+			p.urgent().risking(sanOutage)
 		}
 	}
 }
 
 const (
 	cableAdvice  = "check its cable or switch port"
+	sanOutage    = "AoE hosts cannot reach any volume"
 	cablesAdvice = "check its network cards, cables and switch ports"
 )
 

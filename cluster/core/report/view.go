@@ -60,6 +60,7 @@ type SANView struct {
 	Plan9 []aoe.MAC // hosts that lose data at the next long stall
 
 	HearsQuorum bool // another node's beacons say that it is a working member of a quorum
+	HearsSender bool // another node's beacons say that it sends alerts, and it comes before this one
 }
 
 // OwnLog describes this node's Raft log.

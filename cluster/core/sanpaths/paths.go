@@ -48,9 +48,8 @@ type Watch struct {
 	others   []Other
 	soughtNs int64 // when this node last looked for other targets; 0: it is due
 
-	// Quorum says that this node is a working member of a quorum. Its beacons repeat that.
-	Quorum   bool
-	quorumNs int64 // when another node's beacon last said so; 0: never
+	Quorum, SendsAlerts bool  // for this node's beacons
+	quorumNs, senderNs  int64 // see HearsQuorum and HearsSender; 0: never
 }
 
 // New returns a Watch whose ports have no carrier yet.
@@ -165,11 +164,15 @@ func (w *Watch) Step(nowNs int64, s *membership.State) (out []Frame) {
 // with it too, so that switches learn where they are.
 func (w *Watch) LastBeacon() aoe.NodeBeacon {
 	return aoe.NodeBeacon{Cluster: w.cfg.Cluster, Node: uint64(w.cfg.Node), Seq: w.seq, Shelf: w.cfg.Shelf,
-		Quorum: w.Quorum}
+		Quorum: w.Quorum, SendsAlerts: w.SendsAlerts}
 }
 
 // HearsQuorum reports whether another node has just said that it is a working member of a quorum.
 func (w *Watch) HearsQuorum(nowNs int64) bool { return w.quorumNs != 0 && nowNs-w.quorumNs < second }
+
+// HearsSender reports whether a node that comes before this one has just said that it sends alerts.
+// Nodes with a quorum come first, then those with lower ids.
+func (w *Watch) HearsSender(nowNs int64) bool { return w.senderNs != 0 && nowNs-w.senderNs < second }
 
 func (w *Watch) sends(path int) bool { return path < len(w.cfg.MACs) && w.ports[path].carrier }
 
@@ -198,6 +201,9 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 	p.beaconNs = nowNs
 	if b.Quorum {
 		w.quorumNs = nowNs
+	}
+	if b.SendsAlerts && (b.Quorum || node < w.cfg.Node) {
+		w.senderNs = nowNs
 	}
 	if h := w.heardFrom(nowNs, s, node, b.Path); h != nil {
 		if p.droppedSince(h.rxNs) {

@@ -55,6 +55,8 @@ type Options struct {
 	Targets func(context.Context) (membership.AlertTargets, error) // more recent than those of Look
 	Ask     func(ctx context.Context, to raid.NodeID, request json.RawMessage) (json.RawMessage, error)
 	Record  func(api.Event)
+
+	Announce func(sendsAlerts bool) // called when alerts.Machine.SendsAlerts changes
 }
 
 // Notifier sends a node's alerts. It is safe for concurrent use.
@@ -87,6 +89,7 @@ func (n *Notifier) Run(stop <-chan struct{}) {
 	ctx, cancel := context.WithCancel(context.Background())
 	tick := time.NewTicker(stepEvery)
 	defer tick.Stop()
+	announced := false
 	for {
 		select {
 		case <-stop:
@@ -97,14 +100,17 @@ func (n *Notifier) Run(stop <-chan struct{}) {
 		case <-tick.C:
 		}
 		if look := n.opt.Look(); look != nil {
-			n.step(ctx, look, &tasks)
+			if sends := n.step(ctx, look, &tasks); sends != announced {
+				announced = sends
+				n.opt.Announce(sends)
+			}
 			n.store(false)
 		}
 	}
 }
 
 // step advances the machine, and starts the exchanges and deliveries that are due.
-func (n *Notifier) step(ctx context.Context, look *Look, tasks *sync.WaitGroup) {
+func (n *Notifier) step(ctx context.Context, look *Look, tasks *sync.WaitGroup) (sendsAlerts bool) {
 	o := &alerts.Observation{NowNs: clock.BootNs(), WallMs: look.WallMs, Status: look.Status, Own: look.Own,
 		Channels: n.channels(&look.Targets), TargetsVersion: look.Targets.Version}
 	n.mu.Lock()
@@ -120,6 +126,7 @@ func (n *Notifier) step(ctx context.Context, look *Look, tasks *sync.WaitGroup) 
 			tasks.Go(func() { n.deliver(ctx, c) })
 		}
 	}
+	return n.machine.SendsAlerts()
 }
 
 // channels returns those that this node can use.
