@@ -147,7 +147,8 @@ func (m *Machine) raiseOutage() {
 	if lengthNs < leastNs {
 		return
 	}
-	s.calmUntilNs = o.NowNs + minute // machines take different times to boot
+	// Machines take different times to boot. This node may have become the decider much later.
+	s.calmUntilNs = s.sinceNs + settleNs/2 + minute
 	beganMs := o.WallMs - gap.StoppedNs/msNs
 	if slices.ContainsFunc(m.book.Alerts, func(a *Alert) bool {
 		if a.Key == OutageKey {

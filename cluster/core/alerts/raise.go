@@ -107,11 +107,12 @@ func (m *Machine) withdrawQuorumAlerts() {
 	}
 }
 
-// earlier counts the recent alerts about the same object.
+// earlier counts the recent alerts about the same object that had ended when an alert began.
 func (m *Machine) earlier(a *Alert) (count int) {
 	object := report.ObjectOf(a.Key)
 	for _, x := range m.book.Alerts {
-		recent := !x.Open() && !x.Withdrawn && a.BeganMs-x.RaisedMs < recurringNs/msNs
+		agoMs := a.BeganMs - x.RaisedMs
+		recent := !x.Open() && !x.Withdrawn && agoMs >= 0 && agoMs < recurringNs/msNs
 		if recent && x.Node == a.Node && report.ObjectOf(x.Key) == object {
 			count++
 		}

@@ -222,3 +222,25 @@ func TestAnAlertAboutSeveralObjectsFollowsEach(t *testing.T) {
 		t.Errorf("the alert says %q", m.Summary)
 	}
 }
+
+func TestAlertsOfSeveralNodesAboutOneOutageEndTogether(t *testing.T) {
+	x := serving(t)
+	for i := range int64(3) {
+		x.hear(urgent(opened(report.QuorumKey, startMs-i)))
+	}
+	x.expect(3*settleNs, "end quorum", "end quorum", "end quorum")
+}
+
+func TestANodeThatLeadsLongAfterAnOutageReportsACrashPromptly(t *testing.T) {
+	w := newWorld(t, 3, Webhook)
+	for _, n := range w.nodes {
+		n.crash()
+	}
+	w.run(minute)
+	for _, n := range w.nodes {
+		n.start()
+	}
+	w.expect(2*minute, "begin outage")
+	w.nodes[0].crash()
+	w.expect(2*settleNs, "begin node-1")
+}

@@ -132,7 +132,7 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 			nodeNames(running)).urgent().briefly("no quorum: the cluster network has failed").OrIf(ifAlone)
 	} else {
 		p := out.add("quorum", start+". A majority of the voters must be up; "+meanwhile,
-			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent()
+			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent().stage(stageUnusable)
 		if ifAlone != "" && !sanWorks(self.Paths) {
 			p.briefly("no quorum: node " + self.Name + " hears no other node").
 				risking("no volume is served, unless only " + self.Name + " is cut off").blind = true
