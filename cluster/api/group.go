@@ -14,7 +14,7 @@ type Group struct {
 	Condition string `json:"condition,omitempty" doc:"Of a member: damaged, full or stopped"`
 
 	Schedule Schedule `json:"schedule"`
-	Ruled    Schedule `json:"schedule_by_rules,omitzero" required:"false" doc:"From schedules for labels or all volumes"`
+	Ruled    Schedule `json:"schedule_by_rules,omitzero" required:"false" doc:"From schedules for labels or all"`
 	Closed   string   `json:"closed,omitempty" doc:"Why no host can use the members now"`
 
 	VolumeIDs []uint64 `json:"volume_ids" doc:"In the order of volumes"`

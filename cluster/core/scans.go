@@ -12,7 +12,7 @@ import (
 type scans struct{ poolsNs, usesNs int64 }
 
 const (
-	// scanProposalsMax bounds the proposals of one scan: a new rule may select thousands of volumes.
+	// scanProposalsMax bounds the proposals of one scan: a rule may select thousands of volumes.
 	scanProposalsMax = 32
 	firstUsesNs      = 250 * ms
 )

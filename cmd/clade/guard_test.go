@@ -42,7 +42,8 @@ func TestChangesThatCannotBeUndoneNeedConfirmation(t *testing.T) {
 	s.await("n1", "snapshot list os", "auto-")
 	s.await("n1", "group snapshots vm", "auto-")
 	s.await("n1", "backup schedule", "1 kept")
-	for _, request := range []string{`PUT /v1/volumes/os/schedule {"daily":1}`, `PUT /v1/groups/vm/schedule {"daily":1}`,
+	for _, request := range []string{`PUT /v1/volumes/os/schedule {"daily":1}`,
+		`PUT /v1/groups/vm/schedule {"daily":1}`,
 		`POST /v1/backup-schedules {"repository":"nas","volume":"db","keep":{"daily":1}}`} {
 		if verdict, out := s.tryRequest("n1", request, false); verdict == "" || !strings.Contains(out, `"loss":`) {
 			t.Errorf("%s is not refused for its loss: %s", request, out)

@@ -24,6 +24,8 @@ var textReaders = map[string]string{
 	"cluster/refusal/failure.go":          "shortens an error for printing",
 	"cmd/clade/internal/cli/run.go":       "errors of cobra; prints an error's advice apart",
 	"cmd/clade/internal/ctl/client.go":    "prints an error's advice apart",
+
+	"cmd/clade/internal/ctl/upgrade_choices.go": "audit lines that the previous release has stored",
 }
 
 var (
