@@ -65,6 +65,9 @@ type Schedule struct {
 	Timezone string `json:"timezone,omitempty" doc:"Days and weeks begin in this IANA time zone. Default: UTC"`
 }
 
+// Off reports whether the schedule takes no snapshots.
+func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 && s.Monthly == 0 }
+
 // SnapshotRule schedules snapshots of the volumes with a label, or of all, including future ones.
 type SnapshotRule struct {
 	Label    string   `json:"label,omitempty" doc:"KEY=VALUE, or KEY"`

@@ -34,7 +34,7 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 	if x, err = checkSchedule(x, st.Cluster.FeatureLevel); err != nil {
 		return nil, err
 	}
-	want := wire.Schedule(x)
+	want := x
 	if err := wire.CheckSchedule(want); err != nil {
 		return nil, invalid("%v", err)
 	}
@@ -74,8 +74,7 @@ func (s Groups) PreviewSchedule(ctx context.Context, name string, x api.Schedule
 	if err != nil {
 		return nil, err
 	}
-	ruled := wire.Schedule(g.Ruled)
-	old, want := atLeast(wire.Schedule(g.Schedule), ruled), atLeast(wire.Schedule(c.Schedule), ruled)
+	old, want := atLeast(g.Schedule, g.Ruled), atLeast(wire.Schedule(c.Schedule), g.Ruled)
 	result := describeGroupSchedule(g.Name, old, want, have)
 	return result, s.cluster.apply(ctx, c, result)
 }

@@ -11,7 +11,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
 )
@@ -310,7 +309,7 @@ func (it *replicated) rollback(snapshot string) string {
 // Schedules for labels or for all volumes do not count if the promotion asks for a schedule: they
 // may keep far less than the recovery points did.
 func (it *replicated) scheduled(opt api.PromoteOptions) bool {
-	if it.group != nil && !wire.Schedule(it.group.Schedule).Off() {
+	if it.group != nil && !it.group.Schedule.Off() {
 		return true
 	}
 	return it.all(func(v *report.VolumeStatus) bool {

@@ -252,7 +252,7 @@ func (s *Service) Schedule(ctx context.Context, volume string) (*api.Schedule, e
 	if err != nil {
 		return nil, err
 	}
-	return new(api.Schedule(*cmp.Or(has.Schedule, &wire.Schedule{}))), nil
+	return cmp.Or(has.Schedule, &api.Schedule{}), nil
 }
 
 // SetSchedule replaces a volume's snapshot schedule.
@@ -265,12 +265,12 @@ func (s *Service) SetSchedule(ctx context.Context, volume string, x api.Schedule
 		return nil, err
 	}
 	preview := func() (*api.Result, error) { return s.PreviewSchedule(ctx, api.VolumeByID(uint64(v.ID)), x) }
-	if !wire.Schedule(x).Off() || (v.Space != nil && v.Space.Ruled != nil) { // otherwise all snapshots stay
+	if !x.Off() || (v.Space != nil && v.Space.Ruled != nil) { // otherwise all snapshots stay
 		if err := checkLoss(ctx, preview); err != nil {
 			return nil, err
 		}
 	}
-	q := wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: new(wire.Schedule(x))}
+	q := wire.SnapshotRequest{Op: wire.SnapshotSchedule, Schedule: &x}
 	if _, err := s.cluster.askOwner(ctx, v, q); err != nil {
 		return nil, err
 	}

@@ -28,12 +28,12 @@ func checkTimezone(name string, featureLevel int) (string, error) {
 // checkSchedule returns a snapshot schedule as it is stored.
 func checkSchedule(x api.Schedule, featureLevel int) (_ api.Schedule, err error) {
 	x.Timezone, err = checkTimezone(x.Timezone, featureLevel)
-	if wire.Schedule(x).Off() {
+	if x.Off() {
 		x.Timezone = ""
 	}
 	if err == nil && !membership.SetSchedule(x).Needs().At(featureLevel) {
 		err = fail(api.CodeNeedsUpgrade, "when all nodes run the new release: clade upgrade finish",
 			"monthly snapshots, and deleting snapshots on full disks, need a finished upgrade of the cluster")
 	}
-	return api.Schedule(wire.Schedule(x).WithWait()), err
+	return wire.WithWait(x), err
 }

@@ -100,7 +100,7 @@ func (s *Status) addSpace(w *View) {
 			x.copyFrom = source.Name
 		}
 		if ruled := wire.Schedule(w.State.RuledSchedule(v)); !ruled.Off() {
-			x.Ruled = new(ruled.WithWait())
+			x.Ruled = new(wire.WithWait(ruled))
 		}
 		r := w.ownerReport(i)
 		if r == nil || r.Pool == nil {

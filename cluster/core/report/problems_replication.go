@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
 )
@@ -40,7 +39,7 @@ func (s *Status) replicationProblems() {
 func (s *Status) unscheduledNotice() {
 	scheduled := map[string]bool{}
 	for i := range s.Groups {
-		scheduled[s.Groups[i].Name] = !wire.Schedule(s.Groups[i].Schedule).Off()
+		scheduled[s.Groups[i].Name] = !s.Groups[i].Schedule.Off()
 	}
 	var addresses []string
 	next := ""

@@ -3,6 +3,7 @@ package wire
 import (
 	"fmt"
 
+	"clade/cluster/api"
 	"clade/membership"
 	"clade/raid/blockmap"
 )
@@ -11,8 +12,12 @@ import (
 // some that operators take.
 const scheduledMax = blockmap.SnapshotsMax - 16
 
+// Schedule says how many snapshots are taken and kept automatically. Nodes exchange it in the API's
+// format. membership.SetSchedule and blockmap.Schedule are its stored formats, and convert to it.
+type Schedule = api.Schedule
+
 // WithWait is blockmap.Schedule.WithWait.
-func (s Schedule) WithWait() Schedule { return Schedule(blockmap.Schedule(s).WithWait()) }
+func WithWait(s Schedule) Schedule { return Schedule(blockmap.Schedule(s).WithWait()) }
 
 // CheckSchedule returns what is wrong with a snapshot schedule.
 func CheckSchedule(s Schedule) error {

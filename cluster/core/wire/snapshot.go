@@ -127,22 +127,6 @@ func (s *Snapshot) RawID() [16]byte {
 	return [16]byte(raw)
 }
 
-// Schedule says how many snapshots are taken and kept without an operator.
-type Schedule struct {
-	Hourly uint16 `json:"hourly"`
-	Daily  uint16 `json:"daily"`
-	Weekly uint16 `json:"weekly"`
-
-	Monthly uint16 `json:"monthly,omitempty"`
-	Wait    bool   `json:"wait"` // this and Delete: see blockmap.Schedule
-	Delete  bool   `json:"delete_when_full,omitempty"`
-
-	Timezone string `json:"timezone,omitempty"` // empty: UTC
-}
-
-// Off reports whether the schedule takes no snapshots.
-func (s Schedule) Off() bool { return s.Hourly == 0 && s.Daily == 0 && s.Weekly == 0 && s.Monthly == 0 }
-
 // SetEvictions is the part of a PoolReport about group snapshots that give way to hosts' writes.
 type SetEvictions struct {
 	Evicting *membership.SetID  `json:",omitempty"` // a set of its group that it is deleting for lack of space

@@ -13,7 +13,6 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
@@ -208,7 +207,7 @@ func printGroups(w io.Writer, groups []api.Group) {
 			newest = timetext.Local(g.NewestSnapshotMs)
 		}
 		both := membership.SetSchedule(g.Schedule).AtLeast(membership.SetSchedule(g.Ruled))
-		if keep := wire.Schedule(both); !keep.Off() {
+		if keep := api.Schedule(both); !keep.Off() {
 			schedule = service.KeptText(keep)
 		}
 		tw.AppendRow([]any{g.Name, report.HealthText(g.Health, g.Condition), g.SnapshotCount, newest, schedule,
@@ -241,8 +240,8 @@ func groupShowCommand(env *commandEnv) *cobra.Command {
 					line("", "%s", g.Closed)
 				}
 				line("snapshots", "%d; the group %s%s", g.SnapshotCount,
-					service.ScheduleText(wire.Schedule(g.Schedule)),
-					rulesText(new(wire.Schedule(g.Ruled))))
+					service.ScheduleText(g.Schedule),
+					rulesText(&g.Ruled))
 				if g.NewestSnapshotMs != 0 {
 					line("newest", "%s; see: %s", timetext.Local(g.NewestSnapshotMs),
 						refusal.Command("group", "snapshots", g.Name))

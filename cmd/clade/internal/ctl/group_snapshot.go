@@ -12,7 +12,6 @@ import (
 	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
@@ -167,15 +166,15 @@ The flags work as in clade snapshot schedule, whose --label and --all also cover
 A scheduled group snapshot expires, or is deleted by --when-full delete, only as a whole.`,
 		Example: "  clade group schedule vm1 --hourly 24 --daily 7\n  clade group schedule vm1 --off",
 		RunE: aboutGroup(env.node, func(cmd *cobra.Command, _ []string, g *api.Group) error {
-			want := api.Schedule(f.over(cmd, wire.Schedule(g.Schedule)))
-			if f.needsCounts(wire.Schedule(want), want != g.Schedule) {
+			want := f.over(cmd, g.Schedule)
+			if f.needsCounts(want, want != g.Schedule) {
 				return refusal.Refuse(refusal.Invalid, "Give --hourly, --daily or --weekly as well.",
 					"group %s needs a schedule for that", g.Name)
 			}
 			show := func(have *api.Schedule) error {
 				return env.out.print(cmd, have, func(w io.Writer) {
-					fmt.Fprintf(w, "group %s %s%s\n", g.Name, service.ScheduleText(wire.Schedule(*have)),
-						rulesText(new(wire.Schedule(g.Ruled))))
+					fmt.Fprintf(w, "group %s %s%s\n", g.Name, service.ScheduleText(*have),
+						rulesText(&g.Ruled))
 				})
 			}
 			if want == g.Schedule && !f.dryRun {

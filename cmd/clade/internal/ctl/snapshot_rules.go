@@ -32,7 +32,7 @@ func (f *scheduleFlags) scheduleByRule(cmd *cobra.Command, env *commandEnv, rule
 			shown = append(shown, x)
 		}
 	}
-	switch want := f.over(cmd, wire.Schedule(rule.Schedule)); {
+	switch want := f.over(cmd, rule.Schedule); {
 	case !f.given(cmd):
 		return env.out.print(cmd, shown, func(w io.Writer) { printRules(w, shown) })
 	case !selected:
@@ -40,7 +40,7 @@ func (f *scheduleFlags) scheduleByRule(cmd *cobra.Command, env *commandEnv, rule
 	case want.Off() && !f.off:
 		return cli.WrongUsage(cmd, "that would retain no snapshots; give a count, or end the schedule with --off")
 	default:
-		rule.Schedule = api.Schedule(want)
+		rule.Schedule = want
 	}
 	return f.guardedResult(cmd, env, func(c *client.Client, opt api.ActionOptions) (*api.Result, error) {
 		return c.SetSnapshotRule(cmd.Context(), rule, opt)
@@ -68,7 +68,7 @@ func printRules(w io.Writer, rules []api.SnapshotRule) {
 		if !x.All {
 			subject += " with the label " + x.Label
 		}
-		fmt.Fprintln(w, subject, service.ScheduleText(wire.Schedule(x.Schedule)))
+		fmt.Fprintln(w, subject, service.ScheduleText(x.Schedule))
 	}
 	if len(rules) == 0 {
 		fmt.Fprintln(w, "no such schedule; to protect all volumes: clade snapshot schedule --all --daily 7")

@@ -87,11 +87,11 @@ func (f *scheduleFlags) scheduleVolume(cmd *cobra.Command, env *commandEnv, name
 	}
 	return f.guarded(cmd, env, func() (*api.Result, error) {
 		return ask(env.node, func(c *client.Client) (*api.Result, error) {
-			return c.PreviewSchedule(cmd.Context(), byID(v), api.Schedule(want))
+			return c.PreviewSchedule(cmd.Context(), byID(v), want)
 		})
 	}, func() error {
 		if err := env.node.do(func(c *client.Client) error {
-			return errorOf(c.SetSchedule(cmd.Context(), byID(v), api.Schedule(want)))
+			return errorOf(c.SetSchedule(cmd.Context(), byID(v), want))
 		}); err != nil {
 			return err
 		}
@@ -160,7 +160,7 @@ func (f *scheduleFlags) over(cmd *cobra.Command, s wire.Schedule) wire.Schedule 
 	if f.off || s.Off() {
 		s = wire.Schedule{Delete: s.Delete && !f.off}
 	}
-	return s.WithWait()
+	return wire.WithWait(s)
 }
 
 // previewGroupSchedule is the dry run of group schedule.
