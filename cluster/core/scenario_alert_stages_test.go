@@ -40,12 +40,18 @@ func newAlertLab(l *lab) *alertLab {
 	return a
 }
 
+// isRestarts matches the report that a node has restarted often in the last ten minutes. These
+// minutes do not pass for the cluster when the machines' clock skips ahead.
+func isRestarts(p report.Problem) bool { return strings.HasSuffix(p.Key, "-restarts") }
+
 // step lets each machine see its node's present status several times.
 func (a *alertLab) step(times int, stepNs int64) {
 	statuses := map[int]*report.Status{}
 	for i, b := range a.boxes {
 		if b.node != nil {
-			statuses[i] = b.status()
+			s := b.status()
+			s.Problems, s.Notices = slices.DeleteFunc(s.Problems, isRestarts), slices.DeleteFunc(s.Notices, isRestarts)
+			statuses[i] = s
 		}
 	}
 	for range times {
