@@ -39,7 +39,7 @@ func Open(dev device.Device, cfg Config) (*Disk, error) {
 		return nil, fmt.Errorf("store: %w", err)
 	}
 	if cfg.Identity == nil && cfg.AttachGen > d.super.AttachGen {
-		return nil, fmt.Errorf("store: disk %d, generation %d of %d: %w", d.super.Disk, d.super.AttachGen, cfg.AttachGen, ErrGeneration)
+		return nil, fmt.Errorf("generation %d of %d: %w", d.super.AttachGen, cfg.AttachGen, ErrGeneration)
 	}
 	device.CacheWrites(dev, d.super.pagesOffset(), 2*pageBytes*int64(d.super.regions))
 	d.pages.replaying = true

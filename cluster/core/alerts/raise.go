@@ -175,8 +175,10 @@ func (t *tracker) describe(a *Alert, findings []report.Finding) {
 	_, do := first.Text()
 	a.What, a.Do = clip(strings.Join(texts, "; "), whatBytes), clip(do, doBytes)
 	a.Headline, a.Risk = clip(first.Headline(), briefBytes), clip(first.Risk(), briefBytes)
-	texts[0] = first.Details()
-	a.Details = clip(strings.TrimPrefix(strings.Join(texts, "; "), "; "), detailBytes)
+	if texts[0] = first.Details(); texts[0] == "" {
+		texts = texts[1:]
+	}
+	a.Details = clip(strings.Join(texts, "; "), detailBytes)
 	if len(findings) > 1 {
 		a.Headline += fmt.Sprintf(" (1 of %d problems)", len(findings))
 	}

@@ -8,7 +8,6 @@ import (
 	"os"
 	"os/user"
 	"strconv"
-	"strings"
 
 	"golang.org/x/sys/unix"
 
@@ -93,11 +92,8 @@ func failure(d *diskpolicy.Disk, err error) *diskpolicy.Trouble {
 // Cause returns what an operator needs of a disk's error, which is usually the end of its chain.
 // The node's log has the whole chain.
 func Cause(err error) error {
-	switch {
-	case errors.Is(err, store.ErrUnread):
+	if errors.Is(err, store.ErrUnread) {
 		return fmt.Errorf("it %w", store.ErrUnread)
-	case errors.Is(err, store.ErrTooSmall), errors.Is(err, store.ErrGeneration): // these come with numbers
-		return errors.New(strings.TrimPrefix(err.Error(), "store: "))
 	}
 	for {
 		inner := errors.Unwrap(err)
@@ -107,7 +103,8 @@ func Cause(err error) error {
 		if errors.Is(inner, io.EOF) || errors.Is(inner, io.ErrUnexpectedEOF) {
 			return errors.New("the device is gone, or has shrunk")
 		}
-		if inner == nil {
+		hasNumbers := errors.Is(inner, store.ErrTooSmall) || errors.Is(inner, store.ErrGeneration)
+		if inner == nil || (hasNumbers && errors.Unwrap(inner) == nil) {
 			return err
 		}
 		err = inner
