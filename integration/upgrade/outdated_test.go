@@ -98,7 +98,7 @@ func TestACrashDuringTheRaiseIsHarmless(t *testing.T) {
 	}
 }
 
-var buildOutdated = flag.Bool("upgrade.outdated", false, "build and run releases that are too old for a rolling upgrade")
+var buildOutdated = flag.Bool("upgrade.outdated", false, "run releases that are too old for a rolling upgrade")
 
 // An operator has overlooked that these releases must be upgraded offline.
 func TestAnOutdatedNodeBesideNewOnesDamagesNothing(t *testing.T) {
@@ -117,7 +117,8 @@ func TestAnOutdatedNodeBesideNewOnesDamagesNothing(t *testing.T) {
 				// Hosts may have to wait, but whatever they read is right.
 				want := storedPart("thick", false)
 				copy(want, storedPart("thick, overwritten", true))
-				if got, err := s.initiator(now, nil, "read", "e1.1", "--timeout", "3s"); err == nil && !bytes.Equal(got, want) {
+				got, err := s.initiator(now, nil, "read", "e1.1", "--timeout", "3s")
+				if err == nil && !bytes.Equal(got, want) {
 					t.Error("a host has read other data")
 				}
 			}

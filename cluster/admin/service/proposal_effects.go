@@ -40,7 +40,8 @@ func describeDetach(ctx context.Context, d *report.DiskStatus) string {
 	if d == nil { // the command itself is refused
 		return ""
 	}
-	return itemized(ctx, fmt.Sprintf("Without disk %d, these volumes stop: %s.", d.ID, membership.ShortList(d.NeededBy)),
+	return itemized(ctx,
+		fmt.Sprintf("Without disk %d, these volumes stop: %s.", d.ID, membership.ShortList(d.NeededBy)),
 		d.NeededBy)
 }
 
