@@ -507,6 +507,7 @@ type Space struct {
 	Lost  uint64 // how often blocks were leaked because parts of the map were unreadable
 
 	Unreadable uint64 // logical blocks of the live volume whose location is lost; all without the head
+	Headless   bool   // the head or the snapshot table is unreadable
 
 	// Borrowed says that the pool may have grown for work that leaves no data behind: for
 	// defragmenting, or for a copy or flatten that was discarded.
@@ -517,6 +518,7 @@ type Space struct {
 func (m *Map) Space() Space {
 	s := Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
 		Full: m.full, Lost: m.head.missed, Unreadable: m.head.mend.lost, Borrowed: m.head.sweep.Borrowed}
+	s.Headless = m.loader.headLost || m.loader.lost[m.cfg.Home+1]
 	if m.loader.headLost {
 		s.Unreadable = m.cfg.Blocks
 	}

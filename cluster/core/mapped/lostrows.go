@@ -20,10 +20,13 @@ func (v *Volume) damaged() bool { return v.Conf.Data.Holes || v.Conf.Data.LostRo
 // SpaceReport returns the report for status, or nil. A map without its head or its snapshot table
 // does not update Space, but status must still count what is unreadable.
 func (v *Volume) SpaceReport() *wire.PoolReport {
-	if v.Map == nil || v.Map.upkeep.known || !v.damaged() || v.Map.Blocks.Space().Unreadable == 0 {
+	if v.Map == nil || v.Map.upkeep.known || !v.damaged() {
 		return v.Space
 	}
 	r := v.Map.Blocks.Space()
+	if !r.Headless || r.Unreadable == 0 { // a table that is still being read may list snapshots
+		return v.Space
+	}
 	return &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
 		Parts: len(v.Conf.Pool.Parts), LostBytes: r.Unreadable * raid.BlockBytes}
 }
