@@ -33,7 +33,8 @@ func refuseLoss(ctx context.Context, loss string) error {
 	if loss == "" || !lacksConfirmation(ctx) {
 		return nil
 	}
-	refused := AsError(fail(api.CodeConflict, "to confirm, send the header "+api.HeaderAcceptLoss+": true",
+	refused := AsError(fail(api.CodeConflict, "to confirm, send the header "+api.HeaderAcceptLoss+": true"+
+		", or use the clade program of this release",
 		"%s Nothing was changed", loss))
 	refused.Loss = loss
 	return refused

@@ -54,7 +54,8 @@ func (s *Service) PreviewSchedule(ctx context.Context, volume string, x api.Sche
 	}
 	scheduled := ownScheduled(has.Snapshots)
 	old := *cmp.Or(has.Schedule, &wire.Schedule{})
-	if v.Space != nil && v.Space.Ruled != nil && v.Group == "" {
+	// Without a schedule of its own, a member's snapshots expire by the rules of its group.
+	if v.Space != nil && v.Space.Ruled != nil && (v.Group == "" || want.Off()) {
 		old, want = atLeast(old, *v.Space.Ruled), atLeast(want, *v.Space.Ruled)
 	}
 	result := describeScheduleChange(fmt.Sprintf("Volume %s (%s)", v.Address, v.Name), old, want, scheduled)
