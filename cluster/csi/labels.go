@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	resources "clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/membership"
 )
@@ -70,6 +71,7 @@ func (a *api) label(ctx context.Context, o *order, v *report.VolumeStatus, made 
 	}
 	if made {
 		labels[labelSource] = o.source()
+		ctx = client.AcceptLoss(ctx) // the labels may select a schedule, but a new volume has no history to lose
 	}
 	if len(labels) == 0 {
 		return nil

@@ -73,7 +73,7 @@ deletes volumes that are in the trash, and no others. See also: clade volume pro
 			return err
 		}
 		queue := deletions{waiting: volumes, remove: func(v *report.VolumeStatus) error {
-			return errorOf(c.DeleteVolume(cmd.Context(), byID(v), opt))
+			return errorOf(c.DeleteVolume(client.AcceptLoss(cmd.Context()), byID(v), opt))
 		}}
 		return forEach(cmd, env, volumes, func(v *report.VolumeStatus) (outcome, error) {
 			if err := env.node.do(func(*client.Client) error { return queue.next() }); err != nil {
