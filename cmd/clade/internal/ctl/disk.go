@@ -415,6 +415,9 @@ func stopText(volumes []string) string {
 	return fmt.Sprintf("These volumes STOP until then: %s%s.", strings.Join(volumes, ", "), more)
 }
 
+// The node erases a removed disk's keys only afterwards, and leaves its data.
+const wipeAdvice = "Before it leaves the site, erase it with: clade disk wipe PATH"
+
 func diskRemoveCommand(env *commandEnv) *cobra.Command {
 	var f confirmation
 	cmd := &cobra.Command{
@@ -429,7 +432,7 @@ func diskRemoveCommand(env *commandEnv) *cobra.Command {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"disk": d.ID, "removed": true},
-				func(w io.Writer) { fmt.Fprintf(w, "disk %d is removed\n", d.ID) })
+				func(w io.Writer) { fmt.Fprintf(w, "disk %d is removed. %s\n", d.ID, wipeAdvice) })
 		}),
 	}
 	return f.add(cmd)

@@ -30,7 +30,7 @@ func (o *connectOptions) open(ctx context.Context, d *blockdev.Device, mayAttach
 	if err != nil {
 		return err
 	}
-	spec := api.HostSpec{Name: machine.HostName(), MACs: cli.Texts(macs, aoe.MAC.String)}
+	spec := api.HostSpec{Name: hostName(), MACs: cli.Texts(macs, aoe.MAC.String)}
 	if mayAttach {
 		if err := o.finder.Admit(ctx, d.Volume, spec, o.shared, nil); err != nil {
 			return err
@@ -52,7 +52,7 @@ func (o *connectOptions) locateAdmitted(ctx context.Context, locate func() (*fab
 	if err != nil {
 		return nil, err
 	}
-	spec := api.HostSpec{Name: machine.HostName(), NVMe: &api.HostLogin{NQN: h.NQN}}
+	spec := api.HostSpec{Name: hostName(), NVMe: &api.HostLogin{NQN: h.NQN}}
 	if !h.Key.IsZero() {
 		spec.NVMe.Key = h.Key.Reveal()
 	}
@@ -70,9 +70,12 @@ func (o *connectOptions) locateAdmitted(ctx context.Context, locate func() (*fab
 		"no volume %q is %w", volume, fabrics.ErrNotAttached)
 }
 
+// hostName returns the name under which this host registers. Linux calls a host without one "(none)".
+func hostName() string { return cmp.Or(strings.Trim(machine.HostName(), "()"), "none") }
+
 // attachAdvice gives the command that registers and attaches this host.
 func (o *connectOptions) attachAdvice(volume, flag, identity string) string {
-	command := []any{"host", "add", machine.HostName(), flag, identity, "--attach", volume}
+	command := []any{"host", "add", hostName(), flag, identity, "--attach", volume}
 	if o.shared {
 		command = append(command, "--shared")
 	}
