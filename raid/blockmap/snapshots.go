@@ -42,6 +42,7 @@ type Result struct {
 	Link      Link       // List
 	Entries   int        // List: entries of the table in use, including those of deleted snapshots
 	Deletions int        // List: deleted snapshots whose blocks are waiting to be freed
+	Recent    int        // List: how many of those may not begin yet, because their marks are not durable
 	More      bool       // Sweep: the pass is not over
 	Skipped   error      // Sweep: why the step has left blocks where they are
 	Ranges    []Range    // Changes
@@ -391,6 +392,9 @@ func (k *Keeper) Have() (r Result, ok bool) {
 		r.Entries++
 		if s.Flags&Deleted != 0 && k.successors(s) <= 1 {
 			r.Deletions++
+			if k.m.now < k.marks.durableNs[s.Gen] {
+				r.Recent++
+			}
 		}
 		if s.Flags&(Undo|Deleted) != Undo|Deleted {
 			after[s.Parent] += s.Blocks

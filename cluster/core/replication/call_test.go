@@ -198,6 +198,7 @@ func TestWhenAPrimaryTakesAPoint(t *testing.T) {
 		"the base was deleted":   {with(noPoint), "take"},
 		"just after another":     {with(justBegan), ""},
 		"deletions pile up":      {with(func(s *situation) { s.Deletions = deletionsMax }), ""},
+		"deletions are recent":   {with(func(s *situation) { s.Deletions, s.Recent = deletionsMax, 1 }), "take"},
 		"the table is full":      {with(tableFull), "TableFull"},
 		"no numbers are left":    {with(func(s *situation) { s.Gen = blockmap.GenerationMax }), "Exhausted"},
 		"it is receiving":        {with(receivesB), "LocalReceive"},

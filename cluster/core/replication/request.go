@@ -314,7 +314,7 @@ func (c *Call) spaceForPoint() bool {
 // pointDelayed reports whether a point has to wait for the previous one, or for deletions. Each
 // point costs a deletion, and a backlog of them would fill the disks.
 func (c *Call) pointDelayed() bool {
-	return c.within(c.has.Link.LastMs, pointGapMs) || c.has.Deletions >= deletionsMax
+	return c.within(c.has.Link.LastMs, pointGapMs) || c.has.Deletions-c.has.Recent >= deletionsMax
 }
 
 func (c *Call) setState(s State) { c.edit.Link.State = uint8(s) }
