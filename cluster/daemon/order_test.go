@@ -119,7 +119,7 @@ func TestStorageReportsWritesInOrderAndAfterTheirCommit(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	defer log.Close() //nolint:errcheck // the test is over
+	defer log.Close()
 	const total = 200
 	var stored, revoked uint64
 	committed := make(chan uint64, total)
