@@ -73,14 +73,14 @@ func doPlanned(c *http.Client, req *http.Request) (*http.Response, error) {
 		req.Header.Set(api.HeaderConfirm, digest)
 	}
 	resp, err := c.Do(req)
-	if err != nil || resp.StatusCode >= http.StatusMultipleChoices {
-		return resp, err
+	if err != nil {
+		return nil, err
 	}
 	x.plans.mu.Lock()
 	defer x.plans.mu.Unlock()
 	if digest := resp.Header.Get(api.HeaderPlan); digest != "" {
 		x.plans.shown[x.path] += digest + "." // one question may cover several changes to a path
-	} else {
+	} else if resp.StatusCode < http.StatusMultipleChoices {
 		delete(x.plans.confirmed, x.path) // the change is made
 	}
 	return resp, nil

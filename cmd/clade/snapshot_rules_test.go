@@ -67,8 +67,14 @@ func TestLabelsAndGroupsLowerARetentionOnlyIfConfirmed(t *testing.T) {
 			t.Errorf("%s is not refused for its loss: %s", request, out)
 		}
 	}
+	err := s.answerAfter(t, "n1", "group remove vm os", "volume rename data files")
+	if err == nil || !strings.Contains(err.Error(), "has changed") {
+		t.Errorf("a confirmation holds for another loss: %v", err)
+	}
 	s.expect("n1", "volume label one gold= --yes", "warning: ", `: owner="me"`)
-	s.expect("n1", "group remove vm os --yes", "has 1 volume")
+	if err := s.answerAfter(t, "n1", "group remove vm os"); err != nil {
+		t.Error(err)
+	}
 
 	running("n1", "volume label db offsite=1", "backup schedule --label offsite --daily 30",
 		"backup schedule db --daily 1")(s)

@@ -55,13 +55,13 @@ export async function request(method, to, options = {}) {
     throw failed("The node did not answer.");
   });
   const answer = response.status === 204 ? {} : await response.json().catch(() => {}); // truncated, or not JSON
+  if (response.headers.has("Clade-Plan")) plans.set(change, response.headers.get("Clade-Plan"));
   if (!response.ok) {
     const message = answer?.err || `${response.status} ${response.statusText}`;
-    throw Object.assign(new Error(message), { status: response.status, code: answer?.code });
+    throw Object.assign(new Error(message), { status: response.status, code: answer?.code, loss: answer?.loss });
   }
   if (!answer) throw failed("The node's answer was incomplete.");
   role = response.headers.get("Clade-Role") ?? role;
-  if (response.headers.has("Clade-Plan")) plans.set(change, response.headers.get("Clade-Plan"));
   return answer;
 }
 

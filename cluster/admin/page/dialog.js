@@ -42,7 +42,7 @@ export function openDialog(spec) {
   const fields = (spec.fields ?? []).map(initial);
   const hasNoChoice = fields.some((f) => f.options?.length === 0);
   const state = { busy: false, error: "", plan: /** @type {api.Result} */ (null), planFor: "", offerForce: false };
-  const guarded = { values: "", loss: "" }; // the last answer of spec.guard
+  const guarded = { values: "", loss: "" }; // the last loss that spec.guard or a refusal has named
   const loss = () => (guarded.values === JSON.stringify(values()) ? guarded.loss : "");
   const form = el("form", { onsubmit: submit, oninput: edited });
   /** @param {string} name */
@@ -113,10 +113,12 @@ export function openDialog(spec) {
   async function attempt(work) {
     Object.assign(state, { busy: true, error: "" });
     draw();
+    const sent = values();
     try {
-      await work(values());
+      await work(sent);
     } catch (e) {
-      state.error = e.message;
+      if (e.loss) Object.assign(guarded, { values: JSON.stringify(sent), loss: e.loss });
+      else state.error = e.message;
       state.offerForce ||= Boolean(spec.force) && /\s--force\b/.test(e.message); // the node names it if it helps
       if (e.code === "changed") [state.planFor, guarded.values] = ["", ""]; // the new effect has to be confirmed
     }
@@ -154,8 +156,8 @@ export function openDialog(spec) {
     if (needsPlan()) plan();
     else if (confirmed()) {
       attempt(async (v) => {
+        if (!spec.dryRun && !loss()) forgetPlans();
         if (spec.guard && !loss()) {
-          forgetPlans();
           Object.assign(guarded, { values: JSON.stringify(v), loss: (await spec.guard(v)) ?? "" });
           if (guarded.loss || !form.isConnected || !dialog.open) return;
         }

@@ -10,7 +10,7 @@ type ClusterNode = report.NodeStatus;
 type Content = Node | string | number | false | null | undefined | Content[];
 
 /** An error of a request. It has a status and a code only if the node answered. */
-type RequestError = Error & { status?: number; code?: string };
+type RequestError = Error & { status?: number; code?: string; loss?: string };
 
 /** An input of a dialog. */
 interface Field {

@@ -2,8 +2,10 @@ package rest
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"reflect"
+	"slices"
 	"strings"
 
 	"clade/cluster/admin/service"
@@ -38,9 +40,24 @@ func previews(s *service.Service) map[string]preview {
 		"setSchedule":      previewOf(s.PreviewSchedule),
 		"setGroupSchedule": previewOf(service.NewGroups(s).PreviewSchedule),
 		"updateVolume": previewOf(func(ctx context.Context, name string, x api.VolumeUpdate) (*api.Result, error) {
+			if x.SizeBytes == 0 {
+				return &api.Result{}, nil
+			}
 			return s.PreviewGrowth(ctx, name, api.GrowthSpec{SizeBytes: x.SizeBytes, Disks: x.Disks})
 		}),
 	}
+}
+
+// lossRoutes have no dry run that describes a lower retention. The refusal of the unconfirmed
+// change takes its place.
+var lossRoutes = []string{"updateVolume", "createGroup", "updateGroup"}
+
+// lossOf returns the effect for which a change was refused, or nil.
+func lossOf(err error) *api.Result {
+	if e, ok := errors.AsType[*api.Error](err); ok && e.Loss != "" {
+		return &api.Result{Loss: e.Loss}
+	}
+	return nil
 }
 
 // dryRunField returns the option or the key of the body that makes a request a dry run, if any.
@@ -91,15 +108,21 @@ func serveConfirmed[In, Out any](ctx context.Context, r *router, e endpoint, in 
 		}
 		return status, out, err
 	}
-	digest := h.request.Get(api.HeaderConfirm)
+	digest, refusesLoss := h.request.Get(api.HeaderConfirm), slices.Contains(lossRoutes, e.id)
 	if digest == "" {
-		return serve(ctx, in)
+		if status, out, err = serve(ctx, in); refusesLoss && lossOf(err) != nil {
+			h.response.Set(api.HeaderPlan, plan.Digest(lossOf(err)))
+		}
+		return status, out, err
 	}
 	var now *api.Result
-	if preview := r.previews[e.id]; preview != nil {
+	switch preview := r.previews[e.id]; {
+	case preview != nil:
 		fields := reflect.ValueOf(rehearsal)
 		now, err = preview(planning, fields.FieldByName("Name").String(), fields.FieldByName("Body").Interface())
-	} else if dryRun.IsValid() {
+	case refusesLoss:
+		now = &api.Result{}
+	case dryRun.IsValid():
 		dryRun.SetBool(true)
 		if _, out, err = serve(planning, &rehearsal); err == nil {
 			now = planOf(out)
@@ -111,6 +134,12 @@ func serveConfirmed[In, Out any](ctx context.Context, r *router, e endpoint, in 
 		err = invalid("header.%s: this route has no dry run that describes its effects", api.HeaderConfirm)
 	default:
 		err = plan.Check(now, digest)
+	}
+	if err == nil && refusesLoss {
+		if status, out, err = serve(service.WithConfirmation(ctx, false), in); lossOf(err) == nil {
+			return status, out, err
+		}
+		err = plan.Check(lossOf(err), digest)
 	}
 	if err != nil {
 		return 0, out, err
