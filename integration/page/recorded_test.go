@@ -19,14 +19,14 @@ func testSearchAndSort(t *testing.T, b *browser) {
 		}
 	}, working))
 	b.visit(t, "volumes")
-	const first = "tbody tr:first-child a.name"
+	const first = "#volumes tbody tr:first-child a.name"
 	sortBy := func(title string) {
 		t.Helper()
 		b.holds(t,
 			fmt.Sprintf(`([...document.querySelectorAll("th button")].find((h) => h.textContent === %q).click(), 1)`,
 				title))
 	}
-	b.counts(t, "tbody tr", 255)
+	b.counts(t, "#volumes tbody tr", 255)
 	b.counts(t, "[data-action]", 0) // without a token
 	b.shows(t, "[data-key='e7.4'] td:nth-child(2)", "production/data-postgres-orders-0")
 	sortBy("IOPS")
@@ -34,14 +34,14 @@ func testSearchAndSort(t *testing.T, b *browser) {
 
 	for word, rows := range map[string]int{"ENV=test": 1, "env": 3, "Test2": 1} {
 		b.fill(t, "[type=search]", "env=")
-		b.counts(t, "tbody tr", 0)
+		b.counts(t, "#volumes tbody tr", 0)
 		b.fill(t, "[type=search]", word)
-		b.counts(t, "tbody tr", rows)
+		b.counts(t, "#volumes tbody tr", rows)
 	}
 	b.holds(t, `(document.querySelector("[type=search]").focus(), 1)`)
 	b.fill(t, "[type=search]", "MAIL e7.1")
 	b.holds(t, `document.activeElement.value === "MAIL e7.1"`) // drawing keeps the field
-	b.counts(t, "tbody tr", 26)
+	b.counts(t, "#volumes tbody tr", 26)
 	sortBy("Name")
 	b.shows(t, first, "mail9") // numbers in names sort by value
 	sortBy("Name")
@@ -67,8 +67,8 @@ func manyVolumes(s *report.LocalStatus, count int) {
 func testThousandsOfVolumes(t *testing.T, b *browser) {
 	b.open(t, serveRecorded(t, func(s *report.LocalStatus) { manyVolumes(s, 4096) }, working))
 	b.visit(t, "volumes")
-	const first, position = "tbody tr:first-child .name:not(.short)", ".pager .quiet"
-	b.counts(t, "tbody tr", 256)
+	const first, position = "#volumes tbody tr:first-child .name:not(.short)", ".pager .quiet"
+	b.counts(t, "#volumes tbody tr", 256)
 	b.shows(t, position, "1 to 256 of 4096")
 	b.click(t, ".pager button:last-child")
 	b.shows(t, first, "vm256")

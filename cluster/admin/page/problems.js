@@ -65,8 +65,8 @@ export function problemsAbout(s, keys, also) {
   return el(
     "section",
     { id: "problems", "data-key": "problems" },
-    s.problems.filter(about).map((p) => problem(s, p, "problem")),
-    s.notices.filter(about).map((p) => problem(s, p, "notice")),
+    s.problems?.filter(about).map((p) => problem(s, p, "problem")),
+    s.notices?.filter(about).map((p) => problem(s, p, "notice")),
   );
 }
 
