@@ -103,7 +103,7 @@ func (n *node) start(program string) {
 	n.log = log
 	n.proc = n.exec(program, "serve", "--dir", n.dir)
 	n.proc.Stdout, n.proc.Stderr = log, log
-	n.proc.SysProcAttr = &syscall.SysProcAttr{Credential: n.user}
+	n.proc.SysProcAttr = &syscall.SysProcAttr{Credential: n.user, Setsid: true}
 	if err := n.proc.Start(); err != nil {
 		n.t.Fatal(err)
 	}
@@ -116,6 +116,20 @@ func (n *node) stop() {
 	_ = n.proc.Wait()                          // the exit status does not matter
 	n.proc = nil
 	_ = n.log.Close()
+}
+
+// kill ends the node's guardian, and then the worker, which would outlive it.
+func (n *node) kill() {
+	n.t.Helper()
+	session := fmt.Sprint(n.proc.Process.Pid)
+	_ = n.proc.Process.Kill() // it may have ended
+	n.stop()
+	wait.NoError(n.t, func() error {
+		if exec.Command("pkill", "-KILL", "--session", session, "--runstates", "D,R,S").Run() == nil {
+			return errors.New("the worker is still running")
+		}
+		return nil
+	})
 }
 
 // status holds the fields of 'clade status --json' that the tests need.

@@ -77,6 +77,7 @@ func TestAnOutdatedClusterContinuesWithoutALostNode(t *testing.T) {
 
 // The power fails at several moments between the return of the last node and the first I/O.
 func TestACrashDuringTheRaiseIsHarmless(t *testing.T) {
+	need.Program(t, "pkill", "procps")
 	t.Parallel()
 	for _, c := range outdatedClusters() {
 		t.Run(c.name, func(t *testing.T) {
@@ -88,9 +89,8 @@ func TestACrashDuringTheRaiseIsHarmless(t *testing.T) {
 				}
 				time.Sleep(delay)
 				for _, n := range s.nodes {
-					s.must(n.proc.Process.Kill())
+					n.kill()
 				}
-				s.stop()
 			}
 			s.start(now)
 			s.expectVolumes(now, c)
