@@ -4,6 +4,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"clade/cluster/local/clock"
 	"clade/cluster/local/diskformat"
 	"clade/integration/wait"
 	"clade/membership"
@@ -21,7 +22,16 @@ func TestDisksThatLeaveTakeNoKeyAlong(t *testing.T) {
 	l.nodes[0].propose(&membership.DiskRemove{Disk: 3})
 	wait.Until(t, "the removed disk has no keys", func() bool { return !hasKeys(2) })
 	l.nodes[0].propose(&membership.NodeLeave{Node: 4})
-	wait.Until(t, "the disk of the removed node has no keys", func() bool { return !hasKeys(3) })
+	// The members may close their connections before the node has heard that its removal is committed.
+	isCutOff := func() (yes bool) {
+		l.nodes[3].inspect(func(r *Runtime) {
+			yes = r.node.Removed() == nil && !r.node.Hears(r.id.Node, clock.BootNs())
+		})
+		return yes
+	}
+	wait.Until(t, "a node that knows of its removal has erased its keys", func() bool {
+		return !hasKeys(3) || isCutOff()
+	})
 	if !hasKeys(0) || !hasKeys(1) {
 		t.Error("a disk that is in use, or only detached, has lost its metadata backup")
 	}
