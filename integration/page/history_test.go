@@ -118,7 +118,7 @@ func testRemedies(t *testing.T, b *browser) {
 // serve1000Volumes returns the URL of the web UI of a real node with 1,000 volumes.
 func serve1000Volumes(b *testing.B) string {
 	spec := lab.Spec{Name: "many", Dir: filepath.Join(b.TempDir(), "l"), Nodes: 1, Layout: "1+0", Slots: -1,
-		DiskBytes: 64 << 30}
+		DiskBytes: 2 << 30}
 	m, err := lab.NewMemory(b.Context(), spec)
 	if err != nil {
 		b.Fatal(err)
