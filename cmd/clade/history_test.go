@@ -30,7 +30,7 @@ func TestTopNamesTheBusiestVolumeAfterAPowerCut(t *testing.T) {
 	})
 
 	// A power cut leaves only what the running node has stored, which it does once a minute.
-	file, left := filepath.Join(n.work, "n1", datadir.HistoryFile), filepath.Join(t.TempDir(), "left")
+	file, left := filepath.Join(n.work, "n1", datadir.HistoryFile), filepath.Join(n.work, "left")
 	time.Sleep(time.Until(time.Now().Truncate(time.Minute).Add(time.Minute)))
 	wait.Until(t, "the minute is stored", func() bool {
 		stored, err := os.ReadFile(file)
