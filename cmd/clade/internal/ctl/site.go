@@ -80,8 +80,14 @@ func (sw siteSwitch) switchVolumes(ctx context.Context, volumes []*report.Volume
 			}
 			if i > 0 {
 				group.Go(send)
-			} else if err := send(); err != nil { // alone, because it carries the confirmation of all
-				return err
+				continue
+			}
+			// The first request goes alone, because it carries the confirmation of all.
+			if send() != nil || api.HasCode(errs[0], api.CodeChanged) {
+				for rest := range errs[1:] {
+					errs[1+rest] = context.Canceled
+				}
+				return errs[0]
 			}
 		}
 		return cmp.Or(group.Wait(), cmp.Or(errs...))
