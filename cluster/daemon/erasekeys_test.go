@@ -22,7 +22,7 @@ func TestDisksThatLeaveTakeNoKeyAlong(t *testing.T) {
 	l.nodes[0].propose(&membership.DiskRemove{Disk: 3})
 	wait.Until(t, "the removed disk has no keys", func() bool { return !hasKeys(2) })
 	l.nodes[0].propose(&membership.NodeLeave{Node: 4})
-	// The members may close their connections before the node has heard that its removal is committed.
+	// The members may disconnect before the node has heard that its removal is committed.
 	isCutOff := func() (yes bool) {
 		l.nodes[3].inspect(func(r *Runtime) {
 			yes = r.node.Removed() == nil && !r.node.Hears(r.id.Node, clock.BootNs())

@@ -70,7 +70,7 @@ func (o *connectOptions) locateAdmitted(ctx context.Context, locate func() (*fab
 		"no volume %q is %w", volume, fabrics.ErrNotAttached)
 }
 
-// hostName returns the name under which this host registers. Linux calls a host without one "(none)".
+// hostName returns the name that this host registers. Linux calls a nameless host "(none)".
 func hostName() string { return cmp.Or(strings.Trim(machine.HostName(), "()"), "none") }
 
 // attachAdvice gives the command that registers and attaches this host.
