@@ -251,7 +251,8 @@ func (m *Map) loadHead() bool {
 		m.loader.headLost = m.loader.headLost || m.loader.unreadable()
 		return false
 	}
-	if m.loader.headLost = m.head.decode(b.data, &m.cfg) != nil; m.loader.headLost {
+	tooLarge := m.cfg.contains(sealBit - 1) // from 2 PiB on, a place could not be told from a seal
+	if m.loader.headLost = tooLarge || m.head.decode(b.data, &m.cfg) != nil; m.loader.headLost {
 		m.loader.lost[m.cfg.Home], m.loader.lack = true, m.cfg.Home+1
 		m.cache.clear()
 		return false

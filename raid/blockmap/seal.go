@@ -31,8 +31,7 @@ func (m *Map) AllowSeals() {
 func (m *Map) startSealing() {
 	h := &m.head
 	waits := !m.known || m.needsMend() || m.readOnly() || h.copying.Unfinished() || h.gen == generationMax
-	fits := !m.cfg.contains(sealBit - 1) // only an earlier release can have made a larger pool
-	if m.cfg.Seals && h.mend.sealedFrom == 0 && fits && !waits {
+	if m.cfg.Seals && h.mend.sealedFrom == 0 && !waits {
 		h.gen++
 		h.mend.sealedFrom = h.gen
 	}

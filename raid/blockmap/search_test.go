@@ -83,6 +83,17 @@ func TestTheFirstWriteToAFullPoolWithoutHints(t *testing.T) {
 	}
 }
 
+func TestAPoolThatOverlapsTheSealsIsNotServed(t *testing.T) {
+	for end, want := range map[uint64]bool{sealBit - fullShape.pageBits: true, sealBit + fullShape.pageBits: false} {
+		s := newStraight(t, Config{Volume: 8, K: 2, UnitBlocks: 16, Parts: []uint64{fullShape.pageBits, end}})
+		s.m.Read(&raid.IO{Token: 1, Bytes: raid.BlockBytes}, 0)
+		s.settle()
+		if c, ended := s.done[1]; !ended || (c.Kind == raid.DoneRead) != want {
+			t.Errorf("a pool of %d blocks: the read has ended: %v, with %d", end, ended, c.Kind)
+		}
+	}
+}
+
 // Each write has a new owner, and together they need all four pages.
 func hintsLeadToFreeSpace(t testing.TB) string {
 	s := fullPool(t, 1000, map[int]int{100: 8, 105: 8, 110: 8, 115: 8})
