@@ -220,6 +220,24 @@ func (c *cloner) relieve(s *membership.State) {
 	}
 }
 
+// cloneNeedsOthersSpace reports whether writes wait for a clone that has no snapshots to delete,
+// and all automatic steps are exhausted. Only the other volumes' operators can then free space.
+func (w *world) cloneNeedsOthersSpace() (needs bool) {
+	for _, k := range w.operator.keepers {
+		room := k.room()
+		if room == nil {
+			continue
+		}
+		if room.Deleting || room.Offer.Step != 0 || room.Sweep.Shrink.Moving {
+			return false
+		}
+		s := w.newestState()
+		needs = needs || (room.Full && room.Snapshots == 0 && room.Clone != nil &&
+			s.Slot(k.slot).PoolHeadroomMiB(s, s.Working()) == 0)
+	}
+	return needs
+}
+
 // busy reports whether a living node has yet to answer a request.
 func (c *cloner) busy() bool {
 	return slices.ContainsFunc(c.pending, func(p *process) bool { return !p.dead })

@@ -15,3 +15,11 @@ func TestCloneSeeds(t *testing.T) {
 	total.expect(t, "clone with 2 ancestors", "live volume cloned", "crossed owners", "clone flattened",
 		"flatten cancelled", "volume deleted", "disks full", "cluster recovered")
 }
+
+// TestAFullCloneGetsTheSpaceOfOtherVolumes fills the disks with snapshots of a clone's ancestors.
+func TestAFullCloneGetsTheSpaceOfOtherVolumes(t *testing.T) {
+	var total totals
+	total.run(t, 10000338800152, options{only: true, features: featClone | featSnap | featFull | featControl |
+		featStand | featSpare | featRecover | featMove | featHardDisks})
+	total.expect(t, "snapshot deleted for a full clone")
+}

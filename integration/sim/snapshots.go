@@ -280,6 +280,10 @@ func (k *keeper) change(h *volumeHistory, list []wire.Snapshot) {
 	if full {
 		w.count.hit("disks full")
 	}
+	if w.inject.stopped && len(list) > 0 && w.cloneNeedsOthersSpace() {
+		w.count.hit("snapshot deleted for a full clone")
+		full = true
+	}
 	x := k.rnd.IntN(20)
 	now := w.sched.nowNs
 	k.purges = k.purges != k.rnd.chance(0.08)
