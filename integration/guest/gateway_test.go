@@ -16,6 +16,9 @@ const (
 	iscsiTarget = "iqn.2026-01.com.example:clade"
 	setTPG      = "tpg=/iscsi/" + iscsiTarget + "/tpg1\n"
 
+	onLUN           = " --devices /dev/sda" // the second initiator sees the same LUN
+	awaitClientsLVM = "until vgs" + onLUN + " client; do sleep 5; done"
+
 	awaitGateways = "until crm_mon -1 | grep 'Online: . gw1 gw2'; do sleep 5; done\n"
 	// Stickiness keeps the services where they are, so any failure is unexpected.
 	expectNoFailures = "crm_resource --wait; crm_mon -1r | tee /run/status\n! grep -E 'Failed|Stopped' /run/status"
@@ -73,25 +76,39 @@ func TestTheGuidesToGateways(t *testing.T) {
 	g.stopWriters()
 
 	g.manageExport(gw1)
-	g.manageLUN(g.rebootWithLVM())
+	active, standby := g.rebootWithLVM()
+	g.moveToBusyLUN(active, standby)
+	g.manageLUN(active)
 }
 
 // rebootWithLVM lets the client put LVM on its LUN, and reboots both gateways, which have lvm2 too.
-// It returns the active gateway. gw2 must be off.
-func (g *gatewaySite) rebootWithLVM() (active *sharedHost) {
-	const onLUN = " --devices /dev/sda" // the second initiator sees the same LUN
+// gw2 must be off.
+func (g *gatewaySite) rebootWithLVM() (active, standby *sharedHost) {
 	g.each("vgcreate"+onLUN+" client /dev/sda; lvcreate"+onLUN+" -y -an -Zn -Wn -L 8M -n data client", g.client)
 	g.crash(g.gateways[0])
 	g.powerOn("default", g.gateways...)
 	g.each(awaitGateways+"until crm_resource --locate -r iscsi-ip 2>&1 | grep 'running on'; do sleep 5; done\n"+
-		`udevadm settle; udevadm info /dev/clade/lun0 | grep ID_FS_TYPE=clade_exported
+		`crm_resource --wait
+		udevadm trigger --action=add --settle $(realpath /dev/clade/lun0) # gw2 was still fenced at boot
+		udevadm info /dev/clade/lun0 | grep ID_FS_TYPE=clade_exported
 		[ ! -e /dev/client ]`, g.gateways...)
-	g.each("until vgs"+onLUN+" client; do sleep 5; done", g.client)
-	active = g.gateways[0]
-	if strings.Contains(active.sh("crm_resource --locate -r iscsi-ip"), "gw2") {
-		active = g.gateways[1]
+	g.each(awaitClientsLVM, g.client)
+	if strings.Contains(g.gateways[0].sh("crm_resource --locate -r iscsi-ip"), "gw2") {
+		return g.gateways[1], g.gateways[0]
 	}
-	return active
+	return g.gateways[0], g.gateways[1]
+}
+
+// moveToBusyLUN moves the target to a gateway where LIO cannot open the LUN. It must come back.
+func (g *gatewaySite) moveToBusyLUN(active, standby *sharedHost) {
+	g.each(`python3 -c 'import os, signal
+os.open("/dev/clade/lun0", os.O_EXCL); open("/run/busy", "w"); signal.pause()' > /dev/null 2>&1 &
+		until [ -e /run/busy ]; do sleep 1; done
+		crm_resource --move -r iscsi --node `+standby.name+`
+		until journalctl -u rtslib-fb-targetctl | grep 'LIO has only 0 of its 1 LUNs'; do sleep 5; done
+		crm_resource --wait
+		until crm_resource --locate -r iscsi-ip 2>&1 | grep 'running on: `+active.name+`'; do sleep 5; done`, standby)
+	g.each(awaitClientsLVM, g.client)
 }
 
 func (g *gatewaySite) setUpPair() {
