@@ -262,3 +262,45 @@ func TestAGuestLivesThroughFaults(t *testing.T) {
 		})
 	}
 }
+
+// The driver retransmits on either SAN, so copies of a write reach the old and the new owner on
+// both. None may undo a later write of the same block.
+func TestAGuestLivesThroughFaultsOnOneOfTwoSANs(t *testing.T) {
+	needLong(t)
+	s := newSite(t, lab.Spec{Nodes: 3, MTU: 9000, SANPaths: 2, SizeBytes: 256 << 20}.WithSmallDisks())
+	w := s.mountAndLoad(s.boot("g", Features{}))
+	ctx := within(t, 30*time.Minute)
+	// The probe above returns to a block only after 256 writes; this one overwrites a single block.
+	w.run(w.m, "dd if=/dev/zero of=/mnt/hot bs=4k count=1 conv=fsync 2>/dev/null")
+	must(t, w.m.Start(ctx, Load{Name: "hot", Kind: "probe", Path: "/mnt/hot", Bytes: 4096}))
+	traffic := func() (received [2]int) {
+		_, err := fmt.Sscan(w.run(w.m, "cat /sys/class/net/eth[01]/statistics/rx_bytes"), &received[0], &received[1])
+		must(t, err)
+		return received
+	}
+	before, longest := traffic(), 0.0
+	for round := range 12 {
+		next := s.lab.Nodes[(round+1)%len(s.lab.Nodes)].Name
+		flapping, path := s.owner(), round%2
+		if round%4 >= 2 {
+			flapping = next
+		}
+		for flap := range 3 {
+			must(t, s.lab.CutSANPath(flapping, path))
+			longest = max(longest, w.progress(10))
+			must(t, s.lab.Do(lab.FaultHeal, flapping))
+			if flap == 1 {
+				must(t, s.lab.Place(ctx, 1, next))
+			}
+			longest = max(longest, w.progress(10))
+		}
+	}
+	w.row("12 handoffs while a cable flaps", longest)
+	for path, bytes := range traffic() {
+		if bytes-before[path] < 1<<20 {
+			t.Errorf("the driver has read only %d bytes over SAN %d", bytes-before[path], path)
+		}
+	}
+	t.Logf("load hot: %d operations", w.stopLoad(ctx, w.m, "hot").Operations)
+	w.end()
+}
