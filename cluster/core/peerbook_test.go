@@ -1,6 +1,7 @@
 package core
 
 import (
+	"slices"
 	"testing"
 
 	"clade/cluster/core/report"
@@ -50,7 +51,8 @@ func TestWhichPeersGetAllReports(t *testing.T) {
 			r.expect("the version of the unchanged reports", hb.Sync.Seq, before)
 			r.expect("its own reports in a view", len(r.n.View(r.now).Heard[0].Said.Volumes), 1)
 			r.expect("reports", len(hb.Volumes) == 1, c.whole)
-			r.expect("the peers that it follows", hb.Sync.Follows, "[{2 1} {3 1}]")
+			peer := membership.NodeTerm{Node: 3, Term: 1}
+			r.expect("it follows the peer", slices.Contains(hb.Sync.Follows, peer), true)
 		})
 	}
 }

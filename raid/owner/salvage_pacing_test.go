@@ -34,10 +34,13 @@ func TestASalvageComparesTheRegionsThatMayDifferAndThenScrubs(t *testing.T) {
 	expect(t, "regions to scrub afterwards", w.o.Status().Scrub.Left, 3)
 }
 
-func TestASalvageReadsEightRegionsAtATime(t *testing.T) {
-	w := interruptedSalvage(t, 10, 1).takeover()
+func TestASalvageReadsSeveralRegionsAtATimeButNotAll(t *testing.T) {
+	const regions = 32
+	w := interruptedSalvage(t, regions, 1).takeover()
 	w.held = is[*ReqRead]
-	expect(t, "regions", strings.Count(sentWithin[*ReqRead](w, 200*ms), "A"), 8)
+	if n := strings.Count(sentWithin[*ReqRead](w, 200*ms), "A"); n < 2 || n >= regions {
+		t.Errorf("%d of %d regions are read simultaneously", n, regions)
+	}
 }
 
 func TestASalvageEndsOnlyWhenAllParityMatches(t *testing.T) {

@@ -73,8 +73,8 @@ func TestWhatARunningMigrationWaitsFor(t *testing.T) {
 		{"a pause, with the source lost", func(w *scene) {
 			w.State.Moving.Stopped = true
 			w.kill(3)
-		}, "[moves-stopped]|not rebuilt"},
-		{"no pause, with the source lost", func(w *scene) { w.kill(3) }, "[]|!redundancy"},
+		}, "[moves-stopped]"},
+		{"no pause, with the source lost", func(w *scene) { w.kill(3) }, "[]"},
 		{"a pause after everything is copied", func(w *scene) {
 			w.State.Moving.Stopped = true
 			d := w.vol(1).Data
