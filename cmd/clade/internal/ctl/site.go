@@ -65,30 +65,27 @@ type siteSwitch struct{ node *Target }
 // switchVolumes switches volumes off or on. If the owner of a volume changes meanwhile, the request
 // must be repeated.
 func (sw siteSwitch) switchVolumes(ctx context.Context, volumes []*report.VolumeStatus, off bool) error {
-	errs := make([]error, len(volumes))
+	if len(volumes) == 0 {
+		return nil
+	}
+	errs := slices.Repeat([]error{context.Canceled}, len(volumes)) // until a request is sent
 	first := sw.node.do(func(c *client.Client) error {
 		// After a request without an answer, the remaining ones would only wait for their timeouts.
 		group, ctx := errgroup.WithContext(ctx)
 		group.SetLimit(simultaneousChanges)
-		for i, v := range volumes {
-			send := func() error {
-				errs[i] = sendProposal(ctx, c, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: off})
-				if e, ok := errors.AsType[*api.Error](errs[i]); ok && e.Refused {
-					return nil
-				}
-				return errs[i]
+		send := func(i int) error {
+			errs[i] = sendProposal(ctx, c, &membership.Handoff{Vol: volumes[i].ID, Epoch: volumes[i].Epoch, Rest: off})
+			if e, ok := errors.AsType[*api.Error](errs[i]); ok && e.Refused && e.Code != api.CodeChanged {
+				return nil
 			}
-			if i > 0 {
-				group.Go(send)
-				continue
-			}
-			// The first request goes alone, because it carries the confirmation of all.
-			if send() != nil || api.HasCode(errs[0], api.CodeChanged) {
-				for rest := range errs[1:] {
-					errs[1+rest] = context.Canceled
-				}
-				return errs[0]
-			}
+			return errs[i]
+		}
+		// The first request goes alone, because it carries the confirmation of all.
+		if err := send(0); err != nil {
+			return err
+		}
+		for i := 1; i < len(volumes); i++ {
+			group.Go(func() error { return send(i) })
 		}
 		return cmp.Or(group.Wait(), cmp.Or(errs...))
 	})
@@ -202,11 +199,15 @@ func confirmSiteOff(cmd *cobra.Command, env *commandEnv, s *report.LocalStatus, 
 	}
 	effect := fmt.Sprintf(
 		"The volumes of cluster %s stop (%d), and hosts cannot use them until 'clade site on'.", s.Name, len(s.Volumes))
-	if !opt.dryRun {
-		v := unswitched(s, true)[0] // the node describes the whole site for any volume
-		return opt.ask(cmd, env, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: true}, effect)
+	if opt.dryRun {
+		return env.out.effects(cmd, effect)
 	}
-	return env.out.effects(cmd, effect)
+	served := unswitched(s, true)
+	if len(served) == 0 {
+		return nil
+	}
+	v := served[0] // the node describes the whole site for any volume
+	return opt.ask(cmd, env, &membership.Handoff{Vol: v.ID, Epoch: v.Epoch, Rest: true}, effect)
 }
 
 func (sw siteSwitch) stop(cmd *cobra.Command, limit time.Duration) error {
