@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net/http"
 	"reflect"
-	"slices"
 	"strings"
 
 	"clade/cluster/admin/service"
@@ -36,28 +35,16 @@ func previewOf[Body any](dryRun func(context.Context, string, Body) (*api.Result
 
 // previews returns the previews by the id of the change's route.
 func previews(s *service.Service) map[string]preview {
+	groups := service.NewGroups(s)
 	return map[string]preview{
 		"setSchedule":      previewOf(s.PreviewSchedule),
-		"setGroupSchedule": previewOf(service.NewGroups(s).PreviewSchedule),
-		"updateVolume": previewOf(func(ctx context.Context, name string, x api.VolumeUpdate) (*api.Result, error) {
-			if x.SizeBytes == 0 {
-				return &api.Result{}, nil
-			}
-			return s.PreviewGrowth(ctx, name, api.GrowthSpec{SizeBytes: x.SizeBytes, Disks: x.Disks})
+		"setGroupSchedule": previewOf(groups.PreviewSchedule),
+		"updateVolume":     previewOf(s.PreviewUpdate),
+		"updateGroup":      previewOf(groups.PreviewUpdate),
+		"createGroup": previewOf(func(ctx context.Context, _ string, spec api.GroupSpec) (*api.Result, error) {
+			return groups.PreviewCreate(ctx, spec)
 		}),
 	}
-}
-
-// lossRoutes have no dry run that describes a lower retention. The refusal of the unconfirmed
-// change takes its place.
-var lossRoutes = []string{"updateVolume", "createGroup", "updateGroup"}
-
-// lossOf returns the effect for which a change was refused, or nil.
-func lossOf(err error) *api.Result {
-	if e, ok := errors.AsType[*api.Error](err); ok && e.Loss != "" {
-		return &api.Result{Loss: e.Loss}
-	}
-	return nil
 }
 
 // dryRunField returns the option or the key of the body that makes a request a dry run, if any.
@@ -108,21 +95,19 @@ func serveConfirmed[In, Out any](ctx context.Context, r *router, e endpoint, in 
 		}
 		return status, out, err
 	}
-	digest, refusesLoss := h.request.Get(api.HeaderConfirm), slices.Contains(lossRoutes, e.id)
+	digest, preview := h.request.Get(api.HeaderConfirm), r.previews[e.id]
 	if digest == "" {
-		if status, out, err = serve(ctx, in); refusesLoss && lossOf(err) != nil {
-			h.response.Set(api.HeaderPlan, plan.Digest(lossOf(err)))
+		status, out, err = serve(ctx, in)
+		if refused, ok := errors.AsType[*api.Error](err); ok && refused.Loss != "" && preview != nil {
+			h.response.Set(api.HeaderPlan, plan.Digest(&api.Result{Loss: refused.Loss})) // it serves as the dry run
 		}
 		return status, out, err
 	}
 	var now *api.Result
-	switch preview := r.previews[e.id]; {
-	case preview != nil:
+	if preview != nil {
 		fields := reflect.ValueOf(rehearsal)
 		now, err = preview(planning, fields.FieldByName("Name").String(), fields.FieldByName("Body").Interface())
-	case refusesLoss:
-		now = &api.Result{}
-	case dryRun.IsValid():
+	} else if dryRun.IsValid() {
 		dryRun.SetBool(true)
 		if _, out, err = serve(planning, &rehearsal); err == nil {
 			now = planOf(out)
@@ -134,12 +119,6 @@ func serveConfirmed[In, Out any](ctx context.Context, r *router, e endpoint, in 
 		err = invalid("header.%s: this route has no dry run that describes its effects", api.HeaderConfirm)
 	default:
 		err = plan.Check(now, digest)
-	}
-	if err == nil && refusesLoss {
-		if status, out, err = serve(service.WithConfirmation(ctx, false), in); lossOf(err) == nil {
-			return status, out, err
-		}
-		err = plan.Check(lossOf(err), digest)
 	}
 	if err != nil {
 		return 0, out, err

@@ -88,18 +88,8 @@ func (s Groups) latest(ctx context.Context, name string) (*api.Group, error) {
 
 // Create creates a group, or returns the existing one with the same name and members, and false.
 func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, created bool, _ error) {
-	if err := checkGroupName(spec.Name); err != nil {
-		return nil, false, err
-	}
-	st, err := s.cluster.about(spec.Volumes...).latest(ctx)
+	c, err := s.createCommand(ctx, spec, newResult(false))
 	if err != nil {
-		return nil, false, err
-	}
-	c := &membership.GroupCreate{Name: spec.Name, CreatedMs: time.Now().UnixMilli()}
-	if c.Volumes, err = findMembers(st, spec.Volumes); err != nil {
-		return nil, false, err
-	}
-	if err := s.service.checkRetention(ctx, st, c, newResult(false)); err != nil {
 		return nil, false, err
 	}
 	_, err = s.cluster.propose(ctx, c)
@@ -116,6 +106,29 @@ func (s Groups) Create(ctx context.Context, spec api.GroupSpec) (_ *api.Group, c
 			"group %s already exists with other members: %s", g.Name, membership.ShortList(g.Volumes))
 	}
 	return g, created, err
+}
+
+// PreviewCreate describes the retention that Create would lower.
+func (s Groups) PreviewCreate(ctx context.Context, spec api.GroupSpec) (*api.Result, error) {
+	result := newResult(true)
+	_, err := s.createCommand(ctx, spec, result)
+	return result, err
+}
+
+func (s Groups) createCommand(ctx context.Context, spec api.GroupSpec, result *api.Result) (
+	*membership.GroupCreate, error) {
+	if err := checkGroupName(spec.Name); err != nil {
+		return nil, err
+	}
+	st, err := s.cluster.about(spec.Volumes...).latest(ctx)
+	if err != nil {
+		return nil, err
+	}
+	c := &membership.GroupCreate{Name: spec.Name, CreatedMs: time.Now().UnixMilli()}
+	if c.Volumes, err = findMembers(st, spec.Volumes); err != nil {
+		return nil, err
+	}
+	return c, s.service.checkRetention(ctx, st, c, result)
 }
 
 // checkGroupName rejects the names that the cluster would accept, but that no path can contain.
@@ -140,14 +153,9 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	if err != nil {
 		return nil, err
 	}
-	volumes, err := findMembers(st, slices.Concat(change.Add, change.Remove))
+	c, volumes, err := memberCommand(st, g, change)
 	if err != nil {
 		return nil, err
-	}
-	id := membership.GroupID(g.ID)
-	var c membership.Body = &membership.GroupAdd{Group: id, Volumes: volumes}
-	if len(change.Remove) > 0 {
-		c = &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force}
 	}
 	var warnings []string
 	planned := newResult(change.DryRun)
@@ -176,6 +184,30 @@ func (s Groups) Update(ctx context.Context, name string, change api.GroupUpdate)
 	changed := *g // the status is shared
 	changed.Warnings = slices.Concat(g.Warnings, warnings, planned.Warnings)
 	return &changed, nil
+}
+
+// PreviewUpdate describes the retention that Update would lower.
+func (s Groups) PreviewUpdate(ctx context.Context, name string, change api.GroupUpdate) (*api.Result, error) {
+	st, g, err := lookUp(ctx, s.cluster.latest, findGroup, name)
+	if err != nil {
+		return nil, err
+	}
+	c, _, err := memberCommand(st, g, change)
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(true)
+	return result, s.service.checkRetention(ctx, st, c, result)
+}
+
+// memberCommand returns the command of a change, and the volumes that it adds or removes.
+func memberCommand(st *Status, g *api.Group, change api.GroupUpdate) (membership.Body, []raid.VolumeID, error) {
+	volumes, err := findMembers(st, slices.Concat(change.Add, change.Remove))
+	id := membership.GroupID(g.ID)
+	if len(change.Remove) > 0 {
+		return &membership.GroupRemove{Group: id, Volumes: volumes, Force: change.Force}, volumes, err
+	}
+	return &membership.GroupAdd{Group: id, Volumes: volumes}, volumes, err
 }
 
 // Delete deletes a group and its group snapshots.

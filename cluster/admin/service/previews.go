@@ -243,6 +243,23 @@ func backupLoss(before, after *membership.State) string {
 	return "Backups beyond the new retention will be permanently deleted, of: " + membership.ShortList(parts) + "."
 }
 
+// PreviewUpdate describes what UpdateVolume cannot undo: a growth, and a lower retention.
+func (s *Service) PreviewUpdate(ctx context.Context, volume string, change api.VolumeUpdate) (
+	result *api.Result, err error) {
+	result = newResult(true)
+	if change.SizeBytes != 0 {
+		result, err = s.PreviewGrowth(ctx, volume, api.GrowthSpec{SizeBytes: change.SizeBytes, Disks: change.Disks})
+	}
+	if err != nil || len(change.Labels) == 0 {
+		return result, err
+	}
+	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
+	if err != nil {
+		return nil, err
+	}
+	return result, s.checkRetention(ctx, st, &membership.SetLabels{Vol: v.ID, Labels: change.Labels}, result)
+}
+
 // PreviewGrowth is the dry run of a growth.
 func (s *Service) PreviewGrowth(ctx context.Context, volume string, spec api.GrowthSpec) (*api.Result, error) {
 	if spec.SizeBytes == 0 {
