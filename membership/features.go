@@ -147,6 +147,7 @@ const (
 	CapSeals         Capability = 17 // the tree blocks of a block map identify themselves
 
 	CapOriginSalvages Capability = 17 // Origin.Salvages
+	CapErasure        Capability = 17 // nodes report whether they have erased a removed disk's keys
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -142,6 +142,10 @@ func (b backend) BlankDevices(ctx context.Context, node raid.NodeID) (out []api.
 	return out, err
 }
 
+func (b backend) AwaitErasure(ctx context.Context, node *membership.Node, disk membership.UUID) error {
+	return disks.AwaitErasure(ctx, b.s.node.Disks(), node, disk)
+}
+
 // refusalWait is how long a request waits for a copy to turn out not to fit.
 const refusalWait = time.Second
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
+	"os"
 	"regexp"
 	"strings"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"clade/cluster/admin/rest"
 	"clade/cluster/api"
 	"clade/cluster/local/config"
+	"clade/cluster/local/diskformat"
 	"clade/integration/wait"
 	"clade/membership"
 )
@@ -207,6 +209,17 @@ func TestDisksAndNodes(t *testing.T) {
 	n.expect("GET /v1/operations/evacuate-3", "", 200, `"state":"cancelled"`)
 	n.expect("DELETE /v1/disks/3?dry_run=true", "", 200)
 	n.expect("DELETE /v1/disks/3", "", 204)
+	if _, _, err := diskformat.ReadState(n.dir + "/d3.img"); err == nil {
+		t.Error("the removed disk still has its keys")
+	}
+	n.expect("POST /v1/disks", device("d4.img"), 201, `"id":4`)
+	if err := os.Rename(n.dir+"/d4.img", n.dir+"/unerasable.img"); err != nil {
+		t.Fatal(err)
+	}
+	_, err := newClient(t, "", "unix:"+n.socket).DeleteDisk(t.Context(), "4", api.ActionOptions{})
+	if !api.HasCode(err, api.CodeUnfinished) {
+		t.Errorf("the removal of a disk that keeps its keys: %v", err)
+	}
 
 	n.expect("PUT /v1/nodes/n1/drain?dry_run=true", "", 200, "No other node")
 	n.expect("GET /v1/nodes", "", 200, `"draining":false`)

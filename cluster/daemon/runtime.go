@@ -207,7 +207,7 @@ func (r *Runtime) open() error {
 	r.store.delay = r.opt.LogDelay
 	r.disks = disks.New(disks.Options{Dir: r.opt.Dir, ID: r.id, Config: r.cfg, BootID: r.state.BootID, Log: r.log, Node: r.node, Inbox: &r.inbox, Poller: r.san.Poller(),
 		HardDisks: r.opt.HardDisks, Caps: r.opt.DiskCaps,
-		Stats: r.stats.disk, Propose: r.proposeCommand, Cut: r.peers.cut, Mesh: r.mesh,
+		Stats: r.stats.disk, Propose: r.proposeCommand, Cut: r.peers.cut, Mesh: r.mesh, Notice: r.SetNotice,
 		WrapDevice: r.opt.WrapDevice, Faults: r.opt.FaultSocket, VolatileCache: r.opt.VolatileCache, Go: r.loop.Go})
 	if r.opt.Admin == nil {
 		return nil

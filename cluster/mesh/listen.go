@@ -184,10 +184,7 @@ func (m *Mesh) judgeMember(h *Hello) error {
 	case m.former(h.Node) && m.nodeNamed(h.Name) > h.Node:
 		return Superseded
 	case m.former(h.Node):
-		why := refuse("stop it. To use its machine again, join with a new data directory: clade join",
-			"node %d was removed from the cluster", h.Node)
-		why.Former = true
-		return why
+		return removed(h.Node)
 	case m.opt.Keys != nil && m.opt.Keys.Trusts() && m.opt.Keys.Of(h.Node) == membership.PublicKey{}:
 		return refuse("wait until it has reached another member of the cluster, which tells it",
 			"node %q was away, and has not heard of node %d yet", m.opt.Self.Name, h.Node)
@@ -200,6 +197,16 @@ func (m *Mesh) judgeMember(h *Hello) error {
 	}
 	return nil
 }
+
+func removed(id raid.NodeID) Reason {
+	why := refuse("stop it. To use its machine again, join with a new data directory: clade join",
+		"node %d was removed from the cluster", id)
+	why.Former = true
+	return why
+}
+
+// WasRemoved reports whether a member has refused this node because the cluster has removed it.
+func (m *Mesh) WasRemoved() bool { return m.Refusals()[removed(m.opt.Self.Node)] != 0 }
 
 // former reports whether a node was a member and is none any more, as far as this node has applied: no id is given twice.
 func (m *Mesh) former(id raid.NodeID) bool {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"time"
 
+	"clade/membership"
 	"clade/raid"
 )
 
@@ -19,20 +20,30 @@ var ErrNoRequests = errors.New("the cluster does not authenticate its nodes yet"
 // slow, rare work, which must not hold up the messages on the member's usual connection. After any
 // error but a RefusedError or ErrNoRequests, the outcome is unknown.
 func (m *Mesh) Ask(ctx context.Context, to raid.NodeID, request json.RawMessage) (json.RawMessage, error) {
-	if m.opt.Keys == nil || !m.opt.Keys.Trusts() {
-		return nil, ErrNoRequests
-	}
 	addr := ""
 	m.mu.Lock()
 	if p := m.peers[to]; p != nil {
 		addr = p.addr
 	}
 	m.mu.Unlock()
-	if addr == "" {
-		return nil, &RefusedError{Reason: refuse("", "node %d is not a member", to)}
+	return m.ask(ctx, m.opt.Keys, Peer{Node: to, Addr: addr}, request)
+}
+
+// AskFormer is Ask for a node that may have left the cluster since its row was read.
+func (m *Mesh) AskFormer(ctx context.Context, n *membership.Node, request json.RawMessage) (json.RawMessage, error) {
+	keys := NewKeys(m.opt.Keys.Own(), nil, []membership.KeyOf{{Node: n.ID, Public: n.Public}})
+	return m.ask(ctx, keys, Peer{Node: n.ID, Addr: n.Addr}, request)
+}
+
+func (m *Mesh) ask(ctx context.Context, keys *Keys, to Peer, request json.RawMessage) (json.RawMessage, error) {
+	if keys == nil || !keys.Trusts() {
+		return nil, ErrNoRequests
 	}
-	h := Hello{Hello: NewHello(ForRequest, m.opt.Self), To: to, Request: request}
-	w, err := m.opt.Keys.Caller(m.opt.Transport, to).Call(ctx, addr, h)
+	if to.Addr == "" {
+		return nil, &RefusedError{Reason: refuse("", "node %d is not a member", to.Node)}
+	}
+	h := Hello{Hello: NewHello(ForRequest, m.opt.Self), To: to.Node, Request: request}
+	w, err := keys.Caller(m.opt.Transport, to.Node).Call(ctx, to.Addr, h)
 	return w.Reply, err
 }
 

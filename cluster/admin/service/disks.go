@@ -283,5 +283,38 @@ func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptio
 		result.Warnings = append(result.Warnings,
 			fmt.Sprintf("It may hold the only copy of %s of orphaned data.", humanize.IBytes(d.KeepsMiB<<20)))
 	}
-	return result, s.cluster.apply(ctx, &membership.DiskRemove{Disk: d.ID}, result)
+	return result, s.removeDisks(ctx, result, []report.DiskStatus{*d}, func() error {
+		return s.cluster.apply(ctx, &membership.DiskRemove{Disk: d.ID}, result)
+	})
+}
+
+// removeDisks makes a change by which disks leave the cluster, and waits until their keys are
+// erased. It fails if a working disk keeps them. For the other disks, the result has a warning.
+func (s *Service) removeDisks(ctx context.Context, result *api.Result, leaving []report.DiskStatus,
+	change func() error) error {
+	for i := range leaving {
+		if d := &leaving[i]; d.State != "ok" {
+			result.Warnings = append(result.Warnings,
+				fmt.Sprintf("Disk %d is not in use, so the cluster's keys may stay on it until you wipe it.", d.ID))
+		}
+	}
+	before, err := s.node.State(ctx)
+	if err != nil {
+		return err
+	}
+	if err := change(); err != nil || result.DryRun || !before.Has(membership.CapErasure) {
+		return err
+	}
+	ctx, cancel := context.WithTimeout(ctx, removalWait)
+	defer cancel()
+	for i := range leaving {
+		d := &leaving[i]
+		if row := before.Disk(d.ID); row != nil && d.State == "ok" {
+			if err := s.node.AwaitErasure(ctx, before.Node(row.Node), row.UUID); err != nil {
+				return fail(api.CodeUnfinished, "on node "+d.NodeName+": "+refusal.Command("disk", "wipe", d.Label),
+					"disk %d leaves the cluster, but may still hold its keys: %v", d.ID, err)
+			}
+		}
+	}
+	return nil
 }

@@ -252,15 +252,18 @@ func (s *Service) DeleteNode(ctx context.Context, node NodeRef, opt api.ActionOp
 	}
 	result := newResult(opt.DryRun, fmt.Sprintf("Node %s and its disks permanently leave the cluster.", n.Name))
 	result.Warnings = st.quorumWarnings(n)
-	err = s.cluster.apply(ctx, &membership.NodeLeave{Node: n.ID}, result)
-	if err != nil || opt.DryRun || n.ID == st.Cluster.Self {
-		return result, err // a node cannot see its own removal
-	}
-	_, gone, err := s.cluster.await(ctx, removalWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })
-	if err == nil && !gone {
-		return nil, fail(api.CodeUnfinished, "the removal continues automatically", "node %s is still a member", n.Name)
-	}
-	return result, err
+	disks := slices.DeleteFunc(slices.Clone(st.Cluster.Disks), func(d report.DiskStatus) bool { return d.Node != n.ID })
+	return result, s.removeDisks(ctx, result, disks, func() error {
+		err := s.cluster.apply(ctx, &membership.NodeLeave{Node: n.ID}, result)
+		if err != nil || opt.DryRun || n.ID == st.Cluster.Self {
+			return err // a node cannot see its own removal
+		}
+		_, gone, err := s.cluster.await(ctx, removalWait, func(st *Status) bool { return st.Cluster.Node(n.ID) == nil })
+		if err == nil && !gone {
+			return fail(api.CodeUnfinished, "the removal continues automatically", "node %s is still a member", n.Name)
+		}
+		return err
+	})
 }
 
 // sentence capitalizes a message, which must begin with an ASCII word, and ends it with a period.

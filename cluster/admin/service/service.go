@@ -48,6 +48,8 @@ type Backend interface {
 	BlankDevices(ctx context.Context, node raid.NodeID) ([]api.DiskCandidate, error)
 	// FormatDisk formats a device of the node, or of the node that q.Node names.
 	FormatDisk(ctx context.Context, q DiskRequest) (Formatted, error)
+	// AwaitErasure waits until a node has erased the keys from a disk that leaves the cluster.
+	AwaitErasure(ctx context.Context, node *membership.Node, disk membership.UUID) error
 	// Copy copies a snapshot into an unwritten thin volume, or resumes or joins that copy. If it
 	// returns before the copy has finished, the copy continues in the background.
 	Copy(ctx context.Context, to, from raid.VolumeID, snapshot string) (finished bool, _ error)

@@ -64,6 +64,19 @@ func (p *Policy) departed(s *membership.State, d *Disk) bool {
 		!d.LastUse.diverges(s)
 }
 
+// AfterRemoval returns the state by which a leaving node judges its disks. The members disconnect
+// it when they apply its removal, so it may never apply that itself, and is only refused. A refusal
+// alone is no evidence: the state of a node that was away may not know what its disks are needed for.
+func AfterRemoval(s *membership.State, self raid.NodeID, refused func() bool) *membership.State {
+	if n := s.Node(self); n == nil || !n.Leaving || !refused() {
+		return s
+	}
+	for _, id := range s.DisksOf(self) {
+		s, _ = s.DryRun(&membership.DiskRemove{Disk: id}) // a disk that is still needed stays
+	}
+	return s
+}
+
 // MayBeNeeded reports whether a disk that has left the cluster may hold the only copy of some data.
 // Reading that takes clade recover, and with it the disk's metadata backup.
 func MayBeNeeded(s *membership.State, has membership.Holdings) bool {

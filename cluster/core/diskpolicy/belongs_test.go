@@ -81,3 +81,25 @@ func TestADepartedDiskKeepsItsMetadataBackupForAVolumeThatWasGivenUp(t *testing.
 		t.Error("the only copy of the volume's data could no longer be recovered")
 	}
 }
+
+func TestOnlyALeavingNodeTakesARefusalForItsRemoval(t *testing.T) {
+	for name, c := range map[string]struct {
+		leaving, refused bool
+		orphanedMiB      uint64
+		want             string
+	}{
+		"leaving and refused": {true, true, 0, "release a, erase a"},
+		"only leaving":        {true, false, 0, ""},
+		"only refused":        {false, true, 0, ""},
+		"with orphaned data":  {true, true, 1, ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			x := newTable(t, ownDisk(3))
+			x.s.Nodes = []membership.Node{{ID: 1, Held: true, Leaving: c.leaving}}
+			x.s.Disks[0].OrphanedMiB = c.orphanedMiB
+			x.open("a", ident(3, 3, 1))
+			x.s = AfterRemoval(x.s, 1, func() bool { return c.refused })
+			x.expect(0, c.want)
+		})
+	}
+}

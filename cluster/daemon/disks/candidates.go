@@ -36,8 +36,11 @@ func Candidates(ctx context.Context, m *Manager, node raid.NodeID) (found []driv
 	}
 }
 
-// AnswerPeer executes the request of another node's Candidates or AddOnPeer.
+// AnswerPeer executes the request of another node's Candidates, AddOnPeer or AwaitErasure.
 func AnswerPeer(ctx context.Context, m *Manager, request json.RawMessage) (json.RawMessage, error) {
+	if q := (erasureRequest{}); json.Unmarshal(request, &q) == nil && q.Disk != nil {
+		return nil, m.awaitErasure(ctx, *q.Disk)
+	}
 	if string(request) != candidatesRequest {
 		return addForPeer(ctx, m, request)
 	}

@@ -95,6 +95,7 @@ type Options struct {
 	Propose func(context.Context, membership.Body) (wire.AdminReply, error) // commits a command
 	Cut     func(raid.NodeID)                                               // breaks the connection to a node
 	Mesh    *mesh.Mesh
+	Notice  func(key, what, do string) // see daemon.Runtime.SetNotice
 
 	// The rest is for tests and labs: see daemon.Options.
 	WrapDevice    func(path string, dev device.Device) device.Device
@@ -121,6 +122,8 @@ type Manager struct {
 	// An entry outlives the path's local, because a removed disk is forgotten before it is closed.
 	closed map[string]<-chan struct{}
 
+	erasures map[membership.UUID]*erasure // by disk
+
 	replays replayMemory
 
 	adding sync.Map // paths for which Add is running
@@ -135,7 +138,7 @@ type Manager struct {
 func New(opt Options) *Manager {
 	ancestors := func() []membership.UUID { return datadir.LoadFounded(opt.Dir).Ancestors }
 	m := &Manager{opt: opt, byID: map[raid.DiskID]*local{}, locals: map[*diskpolicy.Disk]*local{}, kept: list{dir: opt.Dir}, bell: link.Source{FD: -1},
-		closed: map[string]<-chan struct{}{},
+		closed: map[string]<-chan struct{}{}, erasures: map[membership.UUID]*erasure{},
 		policy: diskpolicy.New(diskpolicy.Options{Node: opt.ID.Node, Cluster: opt.ID.Cluster, Ancestors: ancestors})}
 	if opt.Poller.Watches() {
 		if fd, err := newBell(); err == nil { // else goroutines wait for disks
@@ -201,7 +204,8 @@ func (m *Manager) use(path string) {
 // Follow compares the disks with a newly applied state, and with the time: it starts to use disks that waited for that or were attached again,
 // and closes those that now belong to another node.
 func (m *Manager) Follow(s *membership.State) {
-	for _, o := range m.policy.Step(clock.BootNs(), s) {
+	judged := diskpolicy.AfterRemoval(s, m.opt.ID.Node, m.opt.Mesh.WasRemoved)
+	for _, o := range m.policy.Step(clock.BootNs(), judged) {
 		x := m.locals[o.Disk]
 		if x == nil {
 			x = &local{Disk: o.Disk}
@@ -219,7 +223,7 @@ func (m *Manager) Follow(s *membership.State) {
 		case diskpolicy.Halt:
 			m.opt.Node.MeetHistory(clock.BootNs(), o.Evidence)
 		case diskpolicy.EraseKeys:
-			m.eraseKeys(x.Path, o.Identity, s.Clone())
+			m.eraseKeys(x.Path, o.Identity, judged.Clone())
 		case diskpolicy.Tell:
 			m.report(*o.Report)
 		}

@@ -121,7 +121,10 @@ func (m *Manager) formatting(path string) {
 
 // forget drops the paths of disks that are no longer expected.
 func (m *Manager) forget(s *membership.State) {
-	m.drop(m.policy.Forget(s, func(path string) bool { return slices.Contains(m.opt.Config.Disks, path) })...)
+	m.drop(m.policy.Forget(s, func(path string) bool {
+		e := m.erasures[m.policy.At(path).Ident.UUID] // after a crash, the erasure must be repeated
+		return slices.Contains(m.opt.Config.Disks, path) || (e != nil && !e.ended)
+	})...)
 }
 
 // drop closes and unlists paths that the policy has forgotten.

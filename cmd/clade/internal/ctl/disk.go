@@ -415,7 +415,7 @@ func stopText(volumes []string) string {
 	return fmt.Sprintf("These volumes STOP until then: %s%s.", strings.Join(volumes, ", "), more)
 }
 
-// The node erases a removed disk's keys only afterwards, and leaves its data.
+// The node erases only a removed disk's keys, and leaves its data.
 const wipeAdvice = "Before it leaves the site, erase it with: clade disk wipe PATH"
 
 func diskRemoveCommand(env *commandEnv) *cobra.Command {
