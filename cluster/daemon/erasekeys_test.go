@@ -72,6 +72,13 @@ func TestANodeThatMissesItsRemovalErasesItsKeys(t *testing.T) {
 	}
 	leaving.start()
 	wait.Until(t, "its disk has no keys", func() bool { return !leaving.hasKeys() })
+	_, err := diskformat.Wipe(diskformat.WipeOptions{Dir: leaving.dir, Path: filepath.Join(leaving.dir, "disk"),
+		Quick: true, Agreed: func(string) error { return nil },
+		Ask: func(q diskformat.UseRequest) (*diskformat.Use, error) {
+			u, err := leaving.r.disks.UseOf(t.Context(), q)
+			return &u, err
+		}})
+	l.must(err)
 }
 
 func TestAFailedErasureIsReportedUntilTheDiskIsGone(t *testing.T) {

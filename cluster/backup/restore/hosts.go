@@ -91,7 +91,7 @@ func (m *Member) noteLostAccess(allowed []backup.Attachment) {
 	case old.Restricted && old.Address == "" && m.Access == api.AccessNobody && !m.replacesOriginal():
 		m.differs("an older release took its backup, without its hosts")
 	case !old.Restricted && m.Access != api.AccessOpen:
-		m.differs("it is not open to all hosts, as the original was at that time")
+		m.differs("the original was open to all hosts at that time, but this volume is not")
 	}
 	for _, x := range old.Attachments {
 		if !slices.Contains(allowed, x) {

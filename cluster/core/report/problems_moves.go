@@ -172,7 +172,8 @@ func (w *View) emptyDisks(out *Status) {
 			out.inform("retired-"+g.Node, do,
 				"node %s has retired, and can be stopped, but its machine has other nodes", g.Node)
 		case g.Disk == 0 && s.NodeNamed(g.Node) == nil:
-			out.inform("retired-"+g.Node, "on that machine: systemctl disable --now clade",
+			out.inform("retired-"+g.Node, "on that machine: systemctl disable --now clade; "+
+				"before it leaves the site, erase its disks, and its data directory, which holds the cluster's keys",
 				"node %s has retired, and can be switched off", g.Node)
 		case g.Disk != 0 && !reused && s.NodeNamed(g.Node) != nil:
 			out.inform(fmt.Sprintf("empty-%d", g.Disk), "",

@@ -387,10 +387,20 @@ type UseRequest = diskformat.UseRequest
 
 // UseOf answers a UseRequest.
 func (m *Manager) UseOf(ctx context.Context, q UseRequest) (diskformat.Use, error) {
+	var left bool // then this node has no leader, but knows which disks have left before it or with it
+	use := func() diskformat.Use {
+		applied := m.opt.Node.State()
+		s := diskpolicy.AfterRemoval(applied, m.opt.ID.Node, m.opt.Mesh.WasRemoved)
+		left = s != applied || s.Former(m.opt.ID.Node)
+		return diskformat.UseOf(s, q.Ident, q.Has)
+	}
+	if u, err := inbox.Ask(ctx, m.opt.Inbox, use); err != nil || (left && u.Disk == 0) {
+		return u, err
+	}
 	if err := m.awaitLeader(ctx); err != nil {
 		return diskformat.Use{}, err
 	}
-	return inbox.Ask(ctx, m.opt.Inbox, func() diskformat.Use { return diskformat.UseOf(m.opt.Node.State(), q.Ident, q.Has) })
+	return inbox.Ask(ctx, m.opt.Inbox, use)
 }
 
 // askOfOwn finds out whether this node's cluster needs the disk. It does not if the disk replaces itself (replace; its consequences are checked

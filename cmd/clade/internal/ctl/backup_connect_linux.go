@@ -33,7 +33,7 @@ Data is downloaded when it is read, and cached in up to 8 GiB of temporary files
 such as a journal's replay, also go to a temporary file: the backup never changes.
 These files are in TMPDIR, or else in /var/tmp. Reading damaged data gives an I/O error.
 
-TIME selects the newest backup at or before that time or age. Without a zone, it is UTC.
+TIME selects the newest backup at or before that time or age. Give its zone, such as Z.
 With a directory or URL and
 --key-file, this command needs no cluster. It needs root, and the module nbd or nbdfuse.`,
 		Example: "  clade backup connect db@2026-03-01 --from offsite",

@@ -40,7 +40,7 @@ func backupExtractCommand(env *commandEnv) *cobra.Command {
 		Use: "extract VOLUME[@TIME] FILE", Short: "Write a backup to a raw image file", Args: cli.ExactArgs(2),
 		Long: `Write a backup to a sparse raw image file. The file appears only when it is complete.
 
-TIME selects the newest backup at or before that time or age. Without a zone, it is UTC.
+TIME selects the newest backup at or before that time or age. Give its zone, such as Z.
 With a directory or URL and
 --key-file, this command needs no cluster.`,
 		Example: "  clade backup extract db db.img --from /mnt/nas/clade --key-file nas.key",

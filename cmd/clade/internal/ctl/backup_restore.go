@@ -43,12 +43,12 @@ func backupRestoreCommand(env *commandEnv) *cobra.Command {
 		Use: "restore [VOLUME[@TIME]] [NEW]", Short: "Restore a volume, a group or a whole site into new volumes",
 		Long: `Restore a volume, a group or a whole site into new thin volumes. Nothing is overwritten.
 
-TIME selects the newest backup at or before that time or age. Without a zone, it is UTC.
+TIME selects the newest backup at or before that time or age. Give its zone, such as Z.
 NEW defaults to the original name. The members of a group named NEW are called NEW-MEMBER.
 
 A volume gets the original's properties, as far as they fit this cluster. --all also
 restores shelves, addresses and schedules. The preview and the result list what differs.
-If the original was not open to all hosts, the volume admits none, unless you add --hosts.
+Like any new volume, it admits no host by default. --hosts restores the attachments.
 
 A volume is closed to hosts until it is complete. The command waits up to 15 minutes for a
 repository that is unavailable. After an interruption, repeat the command to continue.`,

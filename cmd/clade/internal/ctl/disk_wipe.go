@@ -44,8 +44,10 @@ uses the disk, but this node's cluster still lists it, remove it first: clade di
 				Agreed: func(holds string) error { return cli.Confirm(cmd, f.yes, "%s", effect(holds)) }}
 			if s, err := env.node.Status(cmd.Context()); err == nil { // most disks are wiped where no node runs
 				opt.Ask = func(q diskformat.UseRequest) (*diskformat.Use, error) {
-					if err := env.node.needQuorum(cmd); err != nil && !hasLeft(s) {
-						return nil, err
+					if !hasLeft(s) {
+						if err := env.node.needQuorum(cmd); err != nil {
+							return nil, err
+						}
 					}
 					u := &diskformat.Use{}
 					return u, env.node.post(cmd.Context(), lowlevel.PathDiskUse, q, u) // the device may be no disk
