@@ -29,7 +29,7 @@ const (
 var slowGateways = strings.NewReplacer(
 	"watchdog-timeout = 10", "watchdog-timeout = 30",
 	" --corosync_conf", " totem token=10000 --corosync_conf",
-	"pcs resource defaults", strings.ReplaceAll(slowGuests, "\n", "; ")+"; pcs resource defaults",
+	"pcs property set", strings.ReplaceAll(slowGuests, "\n", "; ")+"; pcs property set",
 	"via=reservation", "via=reservation power_timeout=120",
 	"reset_wait=20", "reset_wait=30",
 	"--group", "op start timeout=300 op stop timeout=300 op monitor interval=120 timeout=300 --group",

@@ -187,11 +187,12 @@
       ansible.builtin.shell: |
         {{ functions }}
         if ! exists clade; then
-          pcs resource defaults update resource-stickiness=100
           pcs property set fence-reaction=panic
           pcs stonith create clade fence_clade via=reservation volumes={{ fenced | sort | join(',') }} \
             reset_volume=gateway-reset reset_wait=20 \
             pcmk_host_list="{{ groups.gateways | join(' ') }}" pcmk_reboot_action=off meta provides=unfencing
+          # If unfencing came before the device was registered, Pacemaker retries only after a further change.
+          pcs resource defaults update resource-stickiness=100
           echo created
         fi
         listed=$(crm_resource --resource clade --get-parameter volumes)
