@@ -84,7 +84,8 @@ func (n *node) connectNVMe(ctx context.Context, s *session) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, clusterMax)
 	defer cancel()
-	subsystem, err := fabrics.Connect(ctx, fabrics.Host{NQN: n.host.nqn, Key: key}, s.NVMe.found, fabrics.Digests{})
+	self := fabrics.Host{NQN: n.host.nqn, Key: key}
+	subsystem, err := fabrics.Connect(ctx, self, s.NVMe.found, fabrics.Digests{}, clusterMax)
 	badKey := errors.Is(err, fabrics.ErrNoKey) || errors.Is(err, fabrics.ErrWrongKey)
 	if e, ok := errors.AsType[*refusal.Failure](err); ok && badKey {
 		return status.Errorf(codes.FailedPrecondition, "%v: give both services the same --nvme-secret-file. "+

@@ -1,5 +1,5 @@
 // Package poll waits for conditions that nothing announces. Start with Until in poll.go.
-// shared.go lets concurrent waiters share one expensive read.
+// shared.go lets concurrent waiters share one expensive read. lock.go waits for a file lock.
 package poll
 
 import (

@@ -18,10 +18,12 @@ import (
 
 const deleteMax = 90 * time.Second // longer than the timeout of an admin command
 
-// Connect gives a volume a path to every node that answers, and waits until its device works or ctx
-// ends. It first disconnects the volume's predecessor, even if that is in use. Repeating it is
-// harmless. After a failure, paths may remain.
-func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsystem, error) {
+// Connect gives a volume a path to every node that answers, and waits until its device works. It
+// first disconnects the volume's predecessor, even if that is in use. Repeating it is harmless.
+// After a failure, paths may remain.
+//
+// The limit applies to each wait, but not to the time in a moving queue of other connects.
+func Connect(ctx context.Context, h Host, v *Volume, digests Digests, limit time.Duration) (*Subsystem, error) {
 	if err := Load(); err != nil {
 		return nil, err
 	}
@@ -37,22 +39,28 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 	case h.Key.IsZero():
 		return nil, ErrNoKey
 	}
-	if err := removePredecessor(ctx, h, v); err != nil {
+	if err := v.prepare(ctx, h, limit); err != nil {
 		return nil, err
 	}
-	if err := awaitDeletion(ctx, v.NQN); err != nil {
+	login := loginOf(h.NQN, v.NQN)
+	up := login.answering(ctx, v.Missing(Find(v.NQN)))
+	probed := time.Now()
+	var pathErr error
+	err := exclusively(ctx, limit, func() error {
+		if err := setDigests(v.NQN, digests); err != nil {
+			return err
+		}
+		if time.Since(probed) > answerMax { // a node that has died since would block each connect in the queue
+			up = login.answering(ctx, up)
+		}
+		pathErr = addPaths(ctx, h, v.NQN, up)
+		return nil
+	})
+	if err != nil {
 		return nil, err
 	}
-	if err := replaceKey(ctx, h, v.NQN); err != nil {
-		return nil, err
-	}
-	if err := exclusively(ctx, func() error { return setDigests(v.NQN, digests) }); err != nil {
-		return nil, err
-	}
-	up := loginOf(h.NQN, v.NQN).answering(ctx, v.Missing(Find(v.NQN)))
-	pathErr := exclusively(ctx, func() error { return addPaths(ctx, h, v.NQN, up) })
 	var s *Subsystem
-	poll.Until(ctx, poll.Forever, func() bool {
+	poll.Until(ctx, limit, func() bool {
 		s = Find(v.NQN)
 		return s == nil || s.Serves()
 	})
@@ -64,6 +72,19 @@ func Connect(ctx context.Context, h Host, v *Volume, digests Digests) (*Subsyste
 	}
 	return nil, refusal.Fail(refusal.Failed, "Check the route to each node. On a node, see: clade status",
 		"%s is offline or an unpromoted replica, or this host cannot reach its owner among %v", v.Address, v.Ports)
+}
+
+// prepare deals with what earlier connects of the volume have left.
+func (v *Volume) prepare(ctx context.Context, h Host, limit time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	if err := removePredecessor(ctx, h, v); err != nil {
+		return err
+	}
+	if err := awaitDeletion(ctx, v.NQN); err != nil {
+		return err
+	}
+	return replaceKey(ctx, h, v.NQN)
 }
 
 // Predecessor returns the subsystem of an earlier attachment of the volume, or nil. While that is
@@ -178,7 +199,7 @@ func Disconnect(ctx context.Context, nqn string) error {
 	if Find(nqn) == nil {
 		return nil
 	}
-	err := exclusively(ctx, func() error {
+	err := exclusively(ctx, poll.Forever, func() error {
 		if s := Find(nqn); s != nil {
 			for _, p := range s.Paths {
 				p.trigger("delete_controller")

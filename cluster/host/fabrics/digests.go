@@ -35,9 +35,10 @@ func digestsOf(nqn string) (d Digests) {
 // setDigests chooses the digests for all paths of a subsystem. It needs the lock.
 func setDigests(nqn string, d Digests) error {
 	file := filepath.Join(digestsDir, nqn)
-	switch s := Find(nqn); {
-	case d == digestsOf(nqn):
+	if d == digestsOf(nqn) {
 		return nil
+	}
+	switch s := Find(nqn); {
 	case s != nil && !s.deleting():
 		return refusal.Refuse(refusal.Exists, "Unmount it, then run: "+refusal.Command("host", "disconnect", s.Serial),
 			"the digests of a connected volume cannot be changed")

@@ -7,7 +7,9 @@ import (
 	"net/netip"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
+	"time"
 
 	"golang.org/x/sys/unix"
 
@@ -67,18 +69,36 @@ func CanAuthenticate() bool {
 }
 
 // exclusively keeps Follow from restoring paths that are being deleted. The lock is on the control
-// device, which containers share with their host.
-func exclusively(ctx context.Context, change func() error) error {
-	lock, err := os.Open(controlDevice)
+// device, which containers share with their host. Many guests may be in its queue, so exclusively
+// fails only if no controller has come or gone for stallMax.
+func exclusively(ctx context.Context, stallMax time.Duration, change func() error) error {
+	lock, err := os.Open(filepath.Join(systemRoot, controlDevice))
 	if err != nil {
 		return err
 	}
-	defer lock.Close() //nolint:errcheck // only its lock matters
-	locked := func() bool { return unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) == nil }
-	if !poll.Until(ctx, poll.Forever, locked) {
-		return fmt.Errorf("another process is connecting or disconnecting an NVMe volume: %w", ctx.Err())
+	if unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB) != nil {
+		waiting, cancel := context.WithCancelCause(ctx)
+		go func(root string) { cancel(awaitStall(waiting, root, stallMax)) }(systemRoot)
+		err := poll.Lock(waiting, lock, func(fd uintptr) error { return unix.Flock(int(fd), unix.LOCK_EX) })
+		cancel(nil)
+		if err != nil {
+			return fmt.Errorf("another process is connecting or disconnecting an NVMe volume: %w", err)
+		}
 	}
+	defer lock.Close() //nolint:errcheck // only its lock matters
 	return change()
+}
+
+// awaitStall returns when no controller has come or gone for the limit, or when ctx ends.
+func awaitStall(ctx context.Context, root string, limit time.Duration) error {
+	for before := controllers(root); poll.Sleep(ctx, limit); {
+		now := controllers(root)
+		if slices.Equal(now, before) {
+			return context.DeadlineExceeded
+		}
+		before = now
+	}
+	return ctx.Err()
 }
 
 // createController connects one path. It cannot be interrupted, and blocks every other connect of

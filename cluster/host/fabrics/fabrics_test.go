@@ -123,7 +123,8 @@ func TestANoticeAffectsOneNodeOfOneCluster(t *testing.T) {
 			put(t, fmt.Sprintf("%s/sys/class/nvme/nvme%d/%s", root, i, name), c[k])
 		}
 	}
-	if got := liveControllers(root, "aa", 1); !slices.Equal(got, controllers(root)[:2]) {
+	all := controllers(root)
+	if got := liveControllers(root, "aa", 1); !slices.Equal(got, []controller{all[0].controller, all[1].controller}) {
 		t.Error(got)
 	}
 	if got := liveControllers(root, target.ClusterOf("nqn.2014-08.com.example:ssd"), 1); got != nil {

@@ -11,6 +11,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/core/nvme"
+	"clade/cluster/core/nvme/target"
 	"clade/cluster/poll"
 )
 
@@ -24,17 +25,14 @@ const (
 // never finds a new node, and notices a silent one only after seconds. If hostNQN is not empty,
 // Follow adds and deletes only the paths of that host. namesOf is Cluster.Names.
 func Follow(ctx context.Context, hostNQN string, namesOf func(cluster string) []string, log *slog.Logger) error {
-	f := &follower{log: log, namesOf: namesOf, changed: make(chan struct{}, 1)}
+	f := &follower{log: log, hostNQN: hostNQN, namesOf: namesOf, changed: make(chan struct{}, 1),
+		connected: make(chan controller, 256)}
 	workers, ctx := errgroup.WithContext(ctx)
 	workers.Go(func() error { return watchUevents(ctx, f.handle) })
 	for ctx.Err() == nil {
 		f.silent = map[login][]netip.AddrPort{}
 		f.failed = false
-		for _, subsystems := range ByLogin(List()) {
-			if hostNQN == "" || hostNQN == subsystems[0].HostNQN {
-				f.update(ctx, subsystems)
-			}
-		}
+		f.pass(ctx, List())
 		f.awaitChange(ctx)
 	}
 	return workers.Wait()
@@ -42,8 +40,11 @@ func Follow(ctx context.Context, hostNQN string, namesOf func(cluster string) []
 
 type follower struct {
 	log     *slog.Logger
+	hostNQN string
 	namesOf func(cluster string) []string
-	changed chan struct{}
+
+	changed   chan struct{}   // asks for a pass over all subsystems
+	connected chan controller // asks for a pass over that controller's subsystem
 
 	// Of the last pass:
 	silent map[login][]netip.AddrPort // listeners without a path, which did not answer
@@ -73,19 +74,38 @@ func AddressesOf(subsystems []*Subsystem) (all []netip.AddrPort) {
 	return all
 }
 
-func (f *follower) awaitChange(ctx context.Context) {
-	if f.failed { // a failed connect causes uevents, too
-		poll.Sleep(ctx, 5*probeEvery)
-		return
+func (f *follower) pass(ctx context.Context, all []*Subsystem) {
+	for _, subsystems := range ByLogin(all) {
+		if f.hostNQN == "" || f.hostNQN == subsystems[0].HostNQN {
+			f.update(ctx, subsystems)
+		}
 	}
+}
+
+// newlyConnected returns the subsystems in which a path has connected since the last call. Reading
+// all others too would slow down a host that is starting many guests.
+func (f *follower) newlyConnected() []*Subsystem {
+	if len(f.connected) == 0 {
+		return nil
+	}
+	nqns := map[string]bool{}
+	for range len(f.connected) {
+		nqn := (<-f.connected).read("subsysnqn")
+		nqns[nqn] = target.ClusterOf(nqn) != ""
+	}
+	return list(systemRoot, func(nqn string) bool { return nqns[nqn] })
+}
+
+// awaitChange returns when all subsystems need a pass.
+func (f *follower) awaitChange(ctx context.Context) {
 	began := time.Now()
-	for round := 1; time.Since(began) < discoverEvery && poll.Sleep(ctx, probeEvery); round++ {
+	for round := 1; !f.failed && time.Since(began) < discoverEvery && poll.Sleep(ctx, probeEvery); round++ {
 		select {
 		case <-f.changed:
 			return
 		default:
 		}
-		if round%outageRounds == 0 && slices.ContainsFunc(List(), (*Subsystem).cutOff) {
+		if round%outageRounds == 0 && anyCutOff() {
 			return // no notice can arrive, and the nodes may have moved
 		}
 		for l, listeners := range f.silent {
@@ -93,6 +113,10 @@ func (f *follower) awaitChange(ctx context.Context) {
 				return
 			}
 		}
+		f.pass(ctx, f.newlyConnected())
+	}
+	if f.failed { // a failed connect causes uevents, too
+		poll.Sleep(ctx, 5*probeEvery)
 	}
 }
 
@@ -122,7 +146,7 @@ func (f *follower) update(ctx context.Context, subsystems []*Subsystem) {
 		if len(up) == 0 && len(except(s.Addresses(), v.Ports)) == 0 {
 			continue
 		}
-		if err := exclusively(ctx, func() error { return f.changePaths(ctx, v, up) }); err != nil {
+		if err := exclusively(ctx, poll.Forever, func() error { return f.changePaths(ctx, v, up) }); err != nil {
 			f.log.Warn("cannot add an NVMe path", "device", s.Device, "error", err)
 			f.failed = true
 		}

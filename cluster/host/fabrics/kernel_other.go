@@ -13,3 +13,5 @@ import (
 func watchUevents(context.Context, func(map[string]string)) error { return errors.ErrUnsupported }
 
 func abortConnections(netip.AddrPort) error { return errors.ErrUnsupported }
+
+func readControllers(string) []entry { return nil }

@@ -57,13 +57,19 @@ func (s *Subsystem) ReloadKey(ctx context.Context, file string) error {
 		return nil
 	}
 	key, err := ReadKey(file)
-	if err == nil {
+	if err == nil && len(s.withOtherKey(key)) > 0 { // the follower calls this for every volume
 		err = replaceKey(ctx, Host{s.HostNQN, key}, s.NQN)
 	}
 	if errors.Is(err, nvme.ConnectInvalidHost) {
 		return nil
 	}
 	return err
+}
+
+func (s *Subsystem) withOtherKey(key nvme.Key) []Path {
+	return slices.DeleteFunc(slices.Clone(s.Paths), func(p Path) bool {
+		return p.deleting() || p.read(keyAttribute) == key.Reveal()
+	})
 }
 
 // replaceKey gives existing paths a new key, but never a wrong one. Linux then authenticates again
@@ -73,9 +79,7 @@ func replaceKey(ctx context.Context, h Host, nqn string) error {
 	if s == nil || h.Key.IsZero() {
 		return nil
 	}
-	outdated := slices.DeleteFunc(slices.Clone(s.Paths), func(p Path) bool {
-		return p.deleting() || p.read(keyAttribute) == h.Key.Reveal()
-	})
+	outdated := s.withOtherKey(h.Key)
 	if len(outdated) == 0 {
 		return nil
 	}

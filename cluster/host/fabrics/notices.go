@@ -11,11 +11,18 @@ import (
 
 // handle never waits for the network, because I/O may be waiting for the next notice.
 func (f *follower) handle(event map[string]string) {
-	notice, _ := strconv.ParseUint(event["NVME_AEN"], 0, 32) // 0: a controller has come or gone
+	notice, _ := strconv.ParseUint(event["NVME_AEN"], 0, 32) // 0: a controller has come, reconnected or gone
+	sender := controller(filepath.Join(systemRoot, "/sys", event["DEVPATH"]))
 	if node, ok := nvme.ParseNoticeDead(uint32(notice)); ok {
-		sender := controller(filepath.Join("/sys", event["DEVPATH"]))
-		f.abandon(liveControllers("/", target.ClusterOf(sender.read("subsysnqn")), node))
+		f.abandon(liveControllers(systemRoot, target.ClusterOf(sender.read("subsysnqn")), node))
 		return
+	}
+	if notice == 0 && event["ACTION"] != "remove" {
+		select {
+		case f.connected <- sender:
+			return
+		default:
+		}
 	}
 	select {
 	case f.changed <- struct{}{}:
@@ -25,12 +32,12 @@ func (f *follower) handle(event map[string]string) {
 
 // liveControllers returns those of one node.
 func liveControllers(root, cluster string, node uint16) (found []controller) {
-	for _, c := range controllers(root) {
+	for c, nqn := range withNQNs(root) {
 		id, err := strconv.Atoi(c.read("cntlid"))
 		if err != nil || id/target.ControllerIDs != int(node) {
 			continue
 		}
-		if cluster != "" && target.ClusterOf(c.read("subsysnqn")) == cluster && c.read("state") == "live" {
+		if cluster != "" && target.ClusterOf(nqn) == cluster && c.read("state") == "live" {
 			found = append(found, c)
 		}
 	}

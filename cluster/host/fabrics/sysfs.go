@@ -2,6 +2,7 @@ package fabrics
 
 import (
 	"errors"
+	"maps"
 	"net"
 	"net/netip"
 	"path/filepath"
@@ -41,7 +42,7 @@ type Path struct {
 type controller string
 
 func (c controller) file(name string) string       { return filepath.Join(string(c), name) }
-func (c controller) read(name string) string       { return machine.Text(c.file(name)) }
+func (c controller) read(name string) string       { return readAttribute(c.file(name)) }
 func (c controller) write(name, text string) error { return writeKernel(c.file(name), text) }
 
 // trigger starts a reset or a deletion, either of which can wait a minute for a silent node. The
@@ -69,14 +70,6 @@ func parseFields(text, separator string) map[string]string {
 	return fields
 }
 
-func controllers(root string) (all []controller) {
-	dirs, _ := filepath.Glob(filepath.Join(root, "/sys/class/nvme/nvme*")) // the pattern is valid
-	for _, dir := range dirs {
-		all = append(all, controller(dir))
-	}
-	return all
-}
-
 // List returns Clade's subsystems on this machine, whichever program has connected them.
 func List() []*Subsystem { return ListBelow(systemRoot) }
 
@@ -94,10 +87,21 @@ func Find(nqn string) *Subsystem {
 	return nil
 }
 
+// DeviceOf returns the device with an NGUID in hexadecimal, or "". It is much quicker than List.
+func DeviceOf(nguid string) string {
+	disks, _ := filepath.Glob(filepath.Join(systemRoot, "/sys/block/nvme*")) // the pattern is valid
+	for _, dir := range disks {
+		name := filepath.Base(dir)
+		if !controllerPart.MatchString(name) && readAttribute(filepath.Join(dir, "wwid")) == "eui."+nguid {
+			return "/dev/" + name
+		}
+	}
+	return ""
+}
+
 func list(root string, wanted func(nqn string) bool) (all []*Subsystem) {
 	byNQN := map[string]*Subsystem{}
-	for _, c := range controllers(root) {
-		nqn := c.read("subsysnqn")
+	for c, nqn := range withNQNs(root) {
 		if !wanted(nqn) {
 			continue
 		}
@@ -117,8 +121,8 @@ func (s *Subsystem) readPath(root string, c controller) {
 	p := Path{controller: c, Address: c.address(), State: c.read("state")}
 	namespaces, _ := filepath.Glob(c.file("nvme*n*")) // the pattern is valid
 	for _, dir := range namespaces {
-		p.ANA = machine.Text(filepath.Join(dir, "ana_state"))
-		if id, err := uuid.Parse(machine.Text(filepath.Join(dir, "nguid"))); err == nil {
+		p.ANA = readAttribute(filepath.Join(dir, "ana_state"))
+		if id, err := uuid.Parse(readAttribute(filepath.Join(dir, "nguid"))); err == nil {
 			s.NGUID = id
 		}
 		device := "/dev/" + controllerPart.ReplaceAllString(filepath.Base(dir), "")
@@ -139,7 +143,16 @@ func (s *Subsystem) deleting() bool {
 	return !slices.ContainsFunc(s.Paths, func(p Path) bool { return !p.deleting() && p.State != "" })
 }
 
-func (s *Subsystem) cutOff() bool { return !slices.ContainsFunc(s.Paths, Path.Live) }
+// anyCutOff reports whether one of Clade's subsystems has no live path.
+func anyCutOff() bool {
+	live := map[string]bool{}
+	for c, nqn := range withNQNs(systemRoot) {
+		if target.ClusterOf(nqn) != "" && !live[nqn] {
+			live[nqn] = c.read("state") == "live"
+		}
+	}
+	return slices.Contains(slices.Collect(maps.Values(live)), false)
+}
 
 // Serves reports whether I/O completes instead of waiting. If the subsystem has ended, it completes
 // with an error.

@@ -43,7 +43,7 @@ const (
 		`TEST=="` + guestMarks + `/$attr{wwid}", ` +
 		`ENV{UDEV_DISABLE_PERSISTENT_STORAGE_RULES_FLAG}="1", SYMLINK+="` + guestLinks + `%k"` + "\n"
 
-	// guestDeviceMax allows for dozens of guests that start simultaneously, and connect in turn.
+	// guestDeviceMax is how long a connected disk may take to work, or to show its new size.
 	guestDeviceMax = time.Minute
 )
 
@@ -148,16 +148,22 @@ func markAsGuestDisk(nguid string) error {
 	return errors.Join(os.MkdirAll(guestMarks, 0o700), os.WriteFile(guestMark(nguid), nil, 0o600))
 }
 
-// guestDisk returns a volume with its subsystem, even if nvme-cli or an interrupted connect has
-// left no record. The Name is then empty.
-func guestDisk(nguid string) *nvmeVolume {
+// recordIn returns a volume's record in the last directory that has one. Otherwise Name is empty.
+func recordIn(nguid string, dirs ...string) *nvmeVolume {
 	v := &nvmeVolume{NGUID: nguid}
-	for _, file := range jsonFiles(nvmePersistent, nvmeConnected) {
+	for _, file := range jsonFiles(dirs...) {
 		var other nvmeVolume
 		if blockdev.ReadJSON(file, &other) == nil && other.NGUID == nguid {
 			v = &other
 		}
 	}
+	return v
+}
+
+// guestDisk returns a volume with its subsystem, even if nvme-cli or an interrupted connect has
+// left no record.
+func guestDisk(nguid string) *nvmeVolume {
+	v := recordIn(nguid, nvmePersistent, nvmeConnected)
 	for _, s := range fabrics.List() {
 		// An ended subsystem may have lost its namespace, and with it the NGUID.
 		bare := s.NGUID == [16]byte{} && s.Serial == v.Serial && target.ClusterOf(s.NQN) == v.Cluster
@@ -169,11 +175,10 @@ func guestDisk(nguid string) *nvmeVolume {
 }
 
 func (guestDevices) CheckUnused(ctx context.Context, nguid string) error {
-	v := guestDisk(nguid)
-	if err := v.checkNotPersistent(); err != nil {
+	if err := recordIn(nguid, nvmePersistent).checkNotPersistent(); err != nil {
 		return err
 	}
-	return awaitUnused(ctx, v.device(), "")
+	return awaitUnused(ctx, fabrics.DeviceOf(nguid), "")
 }
 
 // Disconnect leaves the follower running. During a shutdown, systemd would stop it only after the
@@ -187,7 +192,7 @@ func (guestDevices) Disconnect(ctx context.Context, nguid string) error {
 			return err
 		}
 		return exclusively(nvmeLock, func() error {
-			return removeFiles(guestDisk(nguid).file(nvmeConnected), guestMark(nguid))
+			return removeFiles(recordIn(nguid, nvmeConnected).file(nvmeConnected), guestMark(nguid))
 		})
 	})
 }

@@ -183,9 +183,7 @@ func (v *nvmeVolume) connect(ctx context.Context, found *fabrics.Volume, timeout
 		}
 	}
 	isNew := fabrics.Find(found.NQN) == nil
-	limited, cancel := context.WithTimeout(ctx, timeout)
-	defer cancel()
-	if v.subsystem, err = fabrics.Connect(limited, h, found, v.Digests); err == nil {
+	if v.subsystem, err = fabrics.Connect(ctx, h, found, v.Digests, timeout); err == nil {
 		err = exclusively(nvmeLock, record)
 	}
 	if err != nil && isNew {
