@@ -4,23 +4,21 @@ package vm
 
 import (
 	"context"
-	"crypto/sha256"
 	"errors"
-	"fmt"
-	"hash/fnv"
 	"io/fs"
 	"os"
 	"path/filepath"
-
-	"golang.org/x/sys/unix"
+	"slices"
 
 	"clade/cluster/api"
 	"clade/cluster/local/datadir"
-	"clade/cluster/poll"
 )
 
 // RunDir holds the claims. They end with a reboot, like the devices.
 const RunDir = "/run/clade-vm"
+
+// claimsFile holds all claims, because each change has to read all of them.
+const claimsFile = RunDir + "/claims.json"
 
 // Want is what a platform asks for.
 type Want struct {
@@ -53,54 +51,44 @@ func (c *Claim) Is(v *api.Volume) bool { return c.ID == v.ID && c.Serial == v.Se
 
 func (c *Claim) sameVolume(other *Claim) bool { return c.ID == other.ID && c.Serial == other.Serial }
 
+func (c *Claim) sameClaim(other *Claim) bool { return c.sameVolume(other) && c.User == other.User }
+
 // Path returns where a file of the host is.
 func (h *Host) Path(parts ...string) string { return filepath.Join(h.Root, filepath.Join(parts...)) }
 
-func (h *Host) file(c *Claim) string {
-	sum := sha256.Sum256([]byte(c.Serial + "\n" + c.User))
-	return h.Path(RunDir, fmt.Sprintf("%d-%x.json", c.ID, sum[:8]))
-}
-
-// load returns nil if the claim has ended.
-func (h *Host) load(file string) (*Claim, error) {
-	c := &Claim{}
-	switch err := datadir.ReadJSON(file, c); {
-	case errors.Is(err, fs.ErrNotExist):
-		return nil, nil
-	case err != nil:
-		return nil, err
-	}
-	return c, nil
-}
-
 // Claims returns the claims of all users.
 func (h *Host) Claims() (all []*Claim, _ error) {
-	files, _ := filepath.Glob(h.Path(RunDir, "*.json")) // the pattern is valid
-	for _, file := range files {
-		c, err := h.load(file)
-		if err != nil {
-			return nil, err
-		}
-		if c != nil {
-			all = append(all, c)
-		}
+	if err := datadir.ReadJSON(h.Path(claimsFile), &all); err != nil && !errors.Is(err, fs.ErrNotExist) {
+		return nil, err
 	}
 	return all, nil
 }
 
+// save stores a claim, or replaces its user's earlier one on the volume.
 func (h *Host) save(ctx context.Context, c *Claim) error {
-	return h.relink(ctx, c, func() error { return datadir.WriteJSON(h.file(c), c) })
+	return h.withOthers(ctx, c, func(others []*Claim) error {
+		err := datadir.WriteJSON(h.Path(claimsFile), append(others, c))
+		if err != nil || c.Link == "" || c.Device == "" {
+			return err
+		}
+		return h.link(c)
+	})
 }
 
 func (h *Host) remove(ctx context.Context, c *Claim) error {
 	c.Link = ""
-	return h.relink(ctx, c, func() error { return RemoveFile(h.file(c)) })
+	return h.withOthers(ctx, c, func(others []*Claim) error {
+		if len(others) == 0 {
+			return RemoveFile(h.Path(claimsFile))
+		}
+		return datadir.WriteJSON(h.Path(claimsFile), others)
+	})
 }
 
-// relink stores a claim, and makes the links agree with it. A link never outlives its claim, and
-// never leads to another volume's device.
-func (h *Host) relink(ctx context.Context, c *Claim, store func() error) error {
-	return h.withLock(ctx, "links", func() error {
+// withOthers removes the links that contradict a claim, and calls store with all other claims. A
+// link never outlives its claim, and never leads to another volume's device.
+func (h *Host) withOthers(ctx context.Context, c *Claim, store func(others []*Claim) error) error {
+	return h.withLock(ctx, "the claims", func() error {
 		claims, err := h.Claims()
 		if err != nil {
 			return err
@@ -120,18 +108,14 @@ func (h *Host) relink(ctx context.Context, c *Claim, store func() error) error {
 					err = RemoveFile(h.Path(old.Link))
 				}
 			case old.Link == c.Link || (c.Link != "" && c.Device != "" && old.Device == c.Device):
-				link := old.Link // the name or the device number has gone to another volume
+				err = RemoveFile(h.Path(old.Link)) // the name or the device number has gone to another volume
 				old.Link, old.Device = "", ""
-				err = errors.Join(RemoveFile(h.Path(link)), datadir.WriteJSON(h.file(old), old))
 			}
 			if err != nil {
 				return err
 			}
 		}
-		if err := store(); err != nil || c.Link == "" || c.Device == "" {
-			return err
-		}
-		return h.link(c)
+		return store(slices.DeleteFunc(claims, c.sameClaim))
 	})
 }
 
@@ -154,28 +138,4 @@ func RemoveFile(path string) error {
 		return err
 	}
 	return nil
-}
-
-// withVolume locks one volume only, so that a stuck disconnect delays no other guest.
-func (h *Host) withVolume(ctx context.Context, c *Claim, change func() error) error {
-	return h.withLock(ctx, fmt.Sprint("volume ", c.ID, " ", c.Serial), change)
-}
-
-// withLock locks one byte of a common file, so that no file remains for a deleted volume.
-func (h *Host) withLock(ctx context.Context, name string, change func() error) error {
-	if err := os.MkdirAll(h.Path(RunDir), 0o700); err != nil {
-		return err
-	}
-	f, err := os.OpenFile(h.Path(RunDir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
-	if err != nil {
-		return err
-	}
-	defer f.Close() //nolint:errcheck // only its lock matters
-	hash := fnv.New32a()
-	_, _ = hash.Write([]byte(name)) // a hash takes everything
-	lock := unix.Flock_t{Type: unix.F_WRLCK, Start: int64(hash.Sum32()), Len: 1}
-	if !poll.Until(ctx, poll.Forever, func() bool { return unix.FcntlFlock(f.Fd(), unix.F_OFD_SETLK, &lock) == nil }) {
-		return fmt.Errorf("another process has locked %s: %w", name, ctx.Err())
-	}
-	return change()
 }

@@ -6,5 +6,6 @@
 //
 // Start with Host.Acquire in host.go. It attaches a volume over NVMe/TCP, connects it, and sets a
 // link in /dev/clade. A claim under /run (claims.go) records each step before it is taken, so that
-// Host.Release can undo an interrupted one. All lasting state is in the cluster.
+// Host.Release can undo an interrupted one. All lasting state is in the cluster. locks.go orders
+// the processes of one host.
 package vm

@@ -92,12 +92,20 @@ func AttachmentOf(v *api.Volume, host string) *api.NVMeAttachment {
 	return &v.NVMe[i]
 }
 
+// RefuseReplica returns an error if the volume is a replica.
+func RefuseReplica(v *api.Volume) error {
+	if v.Replication == nil || v.Replication.Role != api.RoleReplica {
+		return nil
+	}
+	return refusal.Fail(refusal.Refused, "To fail over: "+refusal.Command("replication", "promote", v.Name)+"\n"+
+		"If it is no longer needed: "+refusal.Command("volume", "delete", v.Name), "volume %s is a replica", v.Name)
+}
+
 // Acquire makes a volume available at the claim's link. self is the result of Register. Repeating
 // it is harmless. After a failure, the claim may remain for Release.
 func (h *Host) Acquire(ctx context.Context, self string, v *api.Volume, want Want) error {
-	if v.Replication != nil && v.Replication.Role == api.RoleReplica { // its device would never work
-		return refusal.Fail(refusal.Refused, "To fail over: "+refusal.Command("replication", "promote", v.Name),
-			"volume %s is a replica", v.Name)
+	if err := RefuseReplica(v); err != nil { // its device would never work
+		return err
 	}
 	c := &Claim{Want: want, Host: self, Volume: v.Name, ID: v.ID, Serial: v.Serial}
 	return h.withVolume(ctx, c, func() error {
@@ -247,7 +255,8 @@ func (h *Host) Sweep(ctx context.Context, user string) error {
 		}
 		err = errors.Join(err, h.withVolume(ctx, c, func() error {
 			// An activation may have finished since the first look.
-			if now, err := h.load(h.file(c)); now == nil || !dead(h.Devices.List(ctx), now) {
+			now, err := h.Claims()
+			if i := slices.IndexFunc(now, c.sameClaim); i < 0 || !dead(h.Devices.List(ctx), now[i]) {
 				return err
 			}
 			return h.release(ctx, c)

@@ -16,9 +16,12 @@ import (
 
 func newProxmox(t *testing.T) (_ *Proxmox, a, b *host) {
 	t.Parallel()
-	s := newSite(t)
+	return newSite(t).proxmox()
+}
+
+func (s *site) proxmox() (_ *Proxmox, a, b *host) {
 	a, b = s.newHost("pve1"), s.newHost("pve2")
-	return &Proxmox{T: t, A: a.plugin(15), B: b.plugin(15), Cluster: s.Client, Interrupter: s.interrupter}, a, b
+	return &Proxmox{T: s.t, A: a.plugin(15), B: b.plugin(15), Cluster: s.Client, Interrupter: s.interrupter}, a, b
 }
 
 func refused(t *testing.T, p *Plugin, reason, method string, args ...any) {

@@ -4,6 +4,7 @@ package vms
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -34,38 +35,43 @@ import (
 	"clade/integration/wait"
 )
 
-// site is a cluster of one node without a SAN, whose admin API the hosts reach through an
+// site is a cluster without a SAN. The hosts reach the admin API of its first node through an
 // Interrupter.
 type site struct {
 	*client.Client
 
 	t           *testing.T
 	dir         string
-	listener    netip.AddrPort
+	cluster     *inprocess.Cluster
+	nodes       []*daemon.Runtime
+	listeners   []netip.AddrPort
 	interrupter *Interrupter
 }
 
-func newSite(t *testing.T) *site {
-	s := &site{t: t, dir: need.ShortDir(t, "vms-")}
-	cluster := inprocess.New("lab", 9000)
-	cluster.Ports, cluster.SectorCount = nil, 0
-	t.Cleanup(cluster.Stop)
-	cfg := config.Config{Node: "n1", Listen: need.Port(t, "127.0.0.1")}
-	cfg.NVMe.Listen = []string{need.Port(t, "127.0.0.1")}
-	s.listener = netip.MustParseAddrPort(cfg.NVMe.Listen[0])
-	dir := filepath.Join(s.dir, "n1")
-	check(t, cluster.Prepare(t.Context(), setup.JoinOptions{Dir: dir, Config: cfg,
-		Disks: []string{dir + ".img"}, DiskBytes: 1 << 30}))
-	_, err := cluster.Start(dir, func(opt *daemon.Options) {
-		inprocess.RelaxTiming(&opt.Config)
-		opt.Admin = admin.Serve(admin.Options{Dir: dir, Config: opt.Config, Log: opt.Log})
-	})
-	check(t, err)
-	s.Client, err = client.New(client.Config{Addresses: []string{"unix:" + config.SocketPath(dir, cfg)}})
+func newSite(t *testing.T) *site { return newSiteOf(t, "lab", 1, 1<<30) }
+
+func newSiteOf(t *testing.T, name string, nodes int, diskBytes uint64) *site {
+	s := &site{t: t, dir: need.ShortDir(t, "vms-"), cluster: inprocess.New(name, 9000)}
+	s.cluster.Ports, s.cluster.SectorCount = nil, 0
+	t.Cleanup(s.cluster.Stop)
+	var socket string
+	for i := range nodes {
+		cfg := config.Config{Node: fmt.Sprint("n", i+1), Listen: need.Port(t, "127.0.0.1")}
+		cfg.Advertise, cfg.Admin.Peer = cfg.Listen, need.Port(t, "127.0.0.1")
+		cfg.NVMe.Listen = []string{need.Port(t, "127.0.0.1")}
+		s.listeners = append(s.listeners, netip.MustParseAddrPort(cfg.NVMe.Listen[0]))
+		dir := filepath.Join(s.dir, cfg.Node)
+		socket = cmp.Or(socket, config.SocketPath(dir, cfg))
+		check(t, s.cluster.Prepare(t.Context(), setup.JoinOptions{Dir: dir, Config: cfg, Addr: s.cluster.Token(),
+			Disks: []string{dir + ".img"}, DiskBytes: diskBytes}))
+		s.nodes = append(s.nodes, s.start(cfg.Node))
+	}
+	var err error
+	s.Client, err = client.New(client.Config{Addresses: []string{"unix:" + socket}})
 	check(t, err)
 	l, err := net.Listen("unix", filepath.Join(s.dir, "api"))
 	check(t, err)
-	s.interrupter = NewInterrupter(t, l, config.SocketPath(dir, cfg))
+	s.interrupter = NewInterrupter(t, l, socket)
 	wait.NoError(t, func() error {
 		if _, err := s.CreateVolume(t.Context(), api.VolumeSpec{Name: "probe", SizeBytes: 1 << 20}); err != nil {
 			return err
@@ -74,6 +80,15 @@ func newSite(t *testing.T) *site {
 		return err
 	})
 	return s
+}
+
+func (s *site) start(node string) *daemon.Runtime {
+	r, err := s.cluster.Start(filepath.Join(s.dir, node), func(opt *daemon.Options) {
+		inprocess.RelaxTiming(&opt.Config)
+		opt.Admin = admin.Serve(admin.Options{Dir: opt.Dir, Config: opt.Config, Log: opt.Log})
+	})
+	check(s.t, err)
+	return r
 }
 
 func (s *site) volume(name string) *api.Volume {
@@ -91,6 +106,8 @@ type host struct {
 	name string
 	root string
 	nqn  string
+
+	patience time.Duration
 
 	mu      sync.Mutex
 	noAPI   bool
@@ -117,7 +134,7 @@ func (s *site) newHost(name string) *host {
 }
 
 func (h *host) vm() vm.Host {
-	return vm.Host{Devices: h, Name: h.name, Root: h.root}
+	return vm.Host{Devices: h, Name: h.name, Root: h.root, Patience: h.patience}
 }
 
 func (h *host) connectAPI() (*client.Client, error) {
@@ -154,7 +171,7 @@ func (h *host) Connect(ctx context.Context, a *api.Attachment, readOnly bool) (s
 	if err := errors.Join(h.CheckUnused(ctx, a.NGUID), h.Disconnect(ctx, a.NGUID)); err != nil {
 		return "", err
 	}
-	c, err := nvmehost.Connect(ctx, nvmehost.Options{NQN: h.nqn, Key: h.key}, a.NQN, []netip.AddrPort{h.site.listener})
+	c, err := nvmehost.Connect(ctx, nvmehost.Options{NQN: h.nqn, Key: h.key}, a.NQN, h.site.listeners)
 	if err != nil {
 		return "", err
 	}
@@ -202,7 +219,7 @@ func (h *host) AwaitSize(ctx context.Context, nguid string, bytes uint64) error 
 }
 
 func (h *host) List(ctx context.Context) map[string]vm.Device {
-	volumes, err := nvmehost.Discover(ctx, nvmehost.Options{NQN: h.nqn}, h.site.listener)
+	volumes, err := nvmehost.Discover(ctx, nvmehost.Options{NQN: h.nqn}, h.site.listeners[0])
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	all := map[string]vm.Device{}

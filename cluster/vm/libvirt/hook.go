@@ -103,7 +103,7 @@ func (g guest) acquire(ctx context.Context, disks []disk, migration *arrival) (e
 	if g.Cluster, err = g.Connect(); err != nil {
 		return err
 	}
-	return vm.Retry(ctx, g.Patience, func() error {
+	return g.Start(ctx, func() error {
 		self, err := g.Register(ctx)
 		if err != nil {
 			return err

@@ -27,7 +27,7 @@ func (s *storage) link() string {
 
 // activate waits for a cluster that is still booting, because Proxmox starts a guest only once.
 func (s *storage) activate(ctx context.Context) error {
-	return vm.Retry(ctx, s.Patience, func() error {
+	return s.Start(ctx, func() error {
 		err := s.acquire(ctx)
 		if vm.Temporary(err) && s.Snapshot == "" && s.Works(ctx, s.link(), s.volumeName(s.Disk)) {
 			return nil

@@ -14,6 +14,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/refusal"
+	"clade/cluster/vm"
 	"clade/membership"
 )
 
@@ -120,6 +121,16 @@ func (s *storage) find(ctx context.Context, disk string) (*api.Volume, error) {
 			"volume %s does not belong to storage %s", v.Name, s.Storage)
 	}
 	return v, err
+}
+
+// findPrimary is find for a change. A replica has its primary's name and labels, so Proxmox would
+// delete it together with a guest's unused configuration, such as after a switchover.
+func (s *storage) findPrimary(ctx context.Context, disk string) (*api.Volume, error) {
+	v, err := s.find(ctx, disk)
+	if err != nil {
+		return nil, err
+	}
+	return v, vm.RefuseReplica(v)
 }
 
 func isMissing(err error) bool {

@@ -54,7 +54,7 @@ func (s *storage) clone(ctx context.Context) (string, error) {
 	if !isTemplate(base) || s.Snapshot != "" {
 		return "", fmt.Errorf("only a template can have linked clones: make a full clone of %s", base)
 	}
-	parent, err := s.find(ctx, base)
+	parent, err := s.findPrimary(ctx, base)
 	if err != nil {
 		return "", err
 	}
@@ -82,7 +82,7 @@ func (s *storage) template(ctx context.Context) (string, error) {
 		return "", fmt.Errorf("%s is a template already", s.Disk)
 	}
 	base := asTemplate(s.Disk)
-	v, err := s.find(ctx, s.Disk)
+	v, err := s.findPrimary(ctx, s.Disk)
 	if isMissing(err) { // an interrupted attempt may have renamed it
 		if renamed, _ := s.find(ctx, base); renamed != nil {
 			return base, s.freeze(ctx, renamed)
@@ -114,7 +114,7 @@ func (s *storage) rename(ctx context.Context) (string, error) {
 	if s.NewName != "" {
 		s.VMID = ownerOf(s.NewName)
 	}
-	v, err := s.find(ctx, s.Disk)
+	v, err := s.findPrimary(ctx, s.Disk)
 	if isMissing(err) {
 		if renamed := s.findRenamed(ctx); renamed != nil {
 			return s.describe(renamed).Name, nil
@@ -200,7 +200,7 @@ var fleecingName = regexp.MustCompile(`^vm-\d+-fleece-\d+$`)
 
 // free deletes a disk with its snapshots, or moves it to the trash if that has a period.
 func (s *storage) free(ctx context.Context) error {
-	v, err := s.find(ctx, s.Disk)
+	v, err := s.findPrimary(ctx, s.Disk)
 	if isMissing(err) {
 		return s.releaseLink(ctx)
 	}

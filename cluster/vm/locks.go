@@ -1,0 +1,84 @@
+//go:build linux
+
+package vm
+
+import (
+	"context"
+	"fmt"
+	"hash/fnv"
+	"math/rand/v2"
+	"os"
+	"runtime"
+	"time"
+
+	"golang.org/x/sys/unix"
+
+	"clade/cluster/poll"
+)
+
+const (
+	// startsPerCore limits how many guests start simultaneously. With dozens on each core, their
+	// logins time out, and repeating those adds to the load.
+	startsPerCore = 2
+	// turnMax is when a start that waits for the cluster or for a volume lets the next one begin.
+	turnMax = 10 * time.Second
+)
+
+// Start waits for a turn among the guests that are starting on this host. It then repeats acquire
+// while its error is temporary, for at most Patience.
+func (h *Host) Start(ctx context.Context, acquire func() error) error {
+	turns := make([]string, startsPerCore*runtime.NumCPU())
+	for i := range turns {
+		turns[i] = fmt.Sprint("turn ", i)
+	}
+	unlock, err := h.lockAny(ctx, turns...)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	defer time.AfterFunc(turnMax, unlock).Stop()
+	return Retry(ctx, h.Patience, acquire)
+}
+
+// withVolume locks one volume only, so that a stuck disconnect delays no other guest.
+func (h *Host) withVolume(ctx context.Context, c *Claim, change func() error) error {
+	return h.withLock(ctx, fmt.Sprint("volume ", c.ID, " ", c.Serial), change)
+}
+
+func (h *Host) withLock(ctx context.Context, name string, change func() error) error {
+	unlock, err := h.lockAny(ctx, name)
+	if err != nil {
+		return err
+	}
+	defer unlock()
+	return change()
+}
+
+// lockAny takes the first lock that is free, or else waits for a random one. Each lock is one byte
+// of a common file, so that no file remains for a deleted volume. Repeating unlock is harmless.
+func (h *Host) lockAny(ctx context.Context, names ...string) (unlock func(), _ error) {
+	if err := os.MkdirAll(h.Path(RunDir), 0o700); err != nil {
+		return nil, err
+	}
+	f, err := os.OpenFile(h.Path(RunDir, "lock"), os.O_RDWR|os.O_CREATE, 0o600)
+	if err != nil {
+		return nil, err
+	}
+	unlock = func() { _ = f.Close() } // nothing was written
+	for _, name := range names {
+		if lockByte(f.Fd(), unix.F_OFD_SETLK, name) == nil {
+			return unlock, nil
+		}
+	}
+	name := names[rand.IntN(len(names))] //nolint:gosec // it only spreads the load
+	if err := poll.Lock(ctx, f, func(fd uintptr) error { return lockByte(fd, unix.F_OFD_SETLKW, name) }); err != nil {
+		return nil, fmt.Errorf("another process has locked %s: %w", name, err)
+	}
+	return unlock, nil
+}
+
+func lockByte(fd uintptr, command int, name string) error {
+	hash := fnv.New32a()
+	_, _ = hash.Write([]byte(name)) // a hash takes everything
+	return unix.FcntlFlock(fd, command, &unix.Flock_t{Type: unix.F_WRLCK, Start: int64(hash.Sum32()), Len: 1})
+}

@@ -1,0 +1,181 @@
+//go:build linux
+
+package vms
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"clade/cluster/api"
+	"clade/cluster/vm"
+	"clade/integration/wait"
+)
+
+func TestStartsTakeTurnsButAStuckOneBlocksNone(t *testing.T) {
+	t.Parallel()
+	h := vm.Host{Root: t.TempDir()}
+	guests := 2*runtime.NumCPU() + 1
+	var all errgroup.Group
+	var begun sync.WaitGroup
+	var running atomic.Int32
+	begun.Add(guests)
+	stuck := func() error { running.Add(1); begun.Done(); begun.Wait(); return nil }
+	for range guests - 1 {
+		all.Go(func() error { return h.Start(t.Context(), stuck) })
+	}
+	wait.Until(t, "all turns are taken", func() bool { return int(running.Load()) == guests-1 })
+	impatient, cancel := context.WithCancel(t.Context())
+	cancel()
+	expectError(t, h.Start(impatient, func() error { return nil }), "another process")
+	check(t, errors.Join(h.Start(t.Context(), stuck), all.Wait()))
+}
+
+func TestGuestsOnFullDisks(t *testing.T) {
+	t.Parallel()
+	site := newSiteOf(t, "lab", 1, 64<<20)
+	s, a, b := site.proxmox()
+	s.AddStorage()
+	site.create("root")
+	disk := s.alloc(s.A, 100, nil)
+	check(t, a.Write(s.activate(s.A, disk), "old"))
+	s.snapshot(s.A, disk, "first")
+	check(t, a.Write(s.A.Path(disk), "new"))
+	template := s.A.Call("create_base", storeID, scfg, s.alloc(s.A, 101, nil))
+	greedy := fmt.Sprint(s.A.Call("alloc_image", storeID, scfg, 102, "raw", nil, 1<<20))
+	device := a.at(s.activate(s.A, greedy))
+	ctx, stop := context.WithCancel(t.Context())
+	var filling sync.WaitGroup
+	filling.Go(func() {
+		data := bytes.Repeat([]byte{1}, 1<<16)
+		for at := uint64(0); device.Write(ctx, at, data) == nil; {
+			at += uint64(len(data))
+		}
+	})
+	wait.Until(t, "writes wait for space", func() bool { return s.volume(greedy).Condition == "full" })
+
+	status, err := s.A.Try("status", storeID, scfg)
+	check(t, err)
+	expect(t, "the free space, and active", []any{status[1], status[3]}, "[0 1]")
+	before := s.A.List(nil)
+	refused(t, s.A, "not enough space", "alloc_image", storeID, scfg, 103, "raw", nil, diskKiB)
+	refused(t, s.A, "not enough space", "clone_image", scfg, storeID, template, 103)
+	refused(t, s.A, "not enough space", "activate_volume", storeID, scfg, disk, "first")
+	expect(t, "the list", s.A.List(nil), before)
+	check(t, errors.Join(b.hook("web", "prepare", "root"), b.hook("web", "release")))
+	expect(t, "the data on another host", b.Read(s.activate(s.B, disk)), "new")
+	s.step(s.B, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
+	expect(t, "the data after a rollback", b.Read(s.activate(s.B, disk)), "old")
+	s.step(s.B, nil, "volume_snapshot_delete", scfg, storeID, disk, "first")
+
+	stop()
+	filling.Wait()
+	s.free(s.A, greedy)
+	check(t, b.Write(s.B.Path(disk), "works again"))
+}
+
+func TestGuestsSwitchOverToAnotherSite(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	prod, dr := newSite(t), newSiteOf(t, "dr", 1, 1<<30)
+	here, a, _ := prod.proxmox()
+	there, b, _ := dr.proxmox()
+	here.AddStorage()
+	there.AddStorage()
+	invitation, err := prod.Replication().Invite(ctx, api.InvitationSpec{})
+	check(t, err)
+	_, err = dr.Replication().AddPeer(ctx, api.PeerSpec{Token: invitation.Token, CapacityBytes: 1 << 29,
+		Slots: &api.SlotRange{First: 20, Last: 29}})
+	check(t, err)
+
+	disk := here.alloc(here.A, 100, nil)
+	name := here.volume(disk).Name
+	check(t, a.Write(here.activate(here.A, disk), "old"))
+	here.snapshot(here.A, disk, "first")
+	check(t, a.Write(here.A.Path(disk), "new"))
+	_, err = prod.Replication().Start(ctx, name, api.ReplicationSpec{Peer: "dr"})
+	check(t, err)
+	_, err = prod.Replication().Sync(ctx, name)
+	check(t, err)
+	here.step(here.A, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
+	here.step(here.A, nil, "volume_resize", scfg, storeID, disk, 16<<20, 0)
+
+	expectReplica := func(p *Plugin, h *host) {
+		wait.Until(t, "the replica is listed", func() bool { return len(p.List(100)) == 1 })
+		refused(t, p, "is a replica", "activate_volume", storeID, scfg, disk)
+		refused(t, p, "is a replica", "volume_resize", scfg, storeID, disk, 32<<20, 0)
+		refused(t, p, "is a replica", "rename_volume", scfg, storeID, disk, 101, nil)
+		refused(t, p, "is a replica", "create_base", storeID, scfg, disk)
+		refused(t, p, "is a replica", "free_image", storeID, scfg, disk)
+		expectError(t, h.hook("web", "prepare", name), "clade replication promote")
+		p.Call("deactivate_volume", storeID, scfg, disk)
+		expect(t, "the host keeps", h.Leftovers(), "[]")
+	}
+	expectReplica(there.A, b)
+
+	here.activate(here.A, disk)
+	_, err = prod.Replication().Demote(ctx, name, api.DemoteOptions{})
+	expectError(t, err, "may still be in use")
+	here.deactivate(here.A, disk)
+	_, err = prod.Replication().Demote(ctx, name, api.DemoteOptions{})
+	check(t, err)
+	_, err = dr.Replication().Promote(ctx, name, api.PromoteOptions{})
+	check(t, err)
+	link := there.activate(there.A, disk)
+	expect(t, "the data and the size", []any{b.Read(link), b.Size(link)}, []any{"old", 16 << 20})
+	expectReplica(here.A, a)
+
+	refused(t, there.A, "has no snapshot", "volume_rollback_is_possible", scfg, storeID, disk, "first")
+	there.A.Call("volume_snapshot_delete", scfg, storeID, disk, "first")
+	there.free(there.A, disk)
+	there.ExpectNothingLeft()
+}
+
+func TestGuestsWithoutAQuorum(t *testing.T) {
+	t.Parallel()
+	site := newSiteOf(t, "lab", 3, 64<<20)
+	s, a, _ := site.proxmox()
+	s.AddStorage()
+	site.create("root")
+	site.create("late")
+	h1, h2 := site.newHost("h1"), site.newHost("h2")
+	running, stopped := s.alloc(s.A, 100, nil), s.alloc(s.A, 101, nil)
+	check(t, errors.Join(a.Write(s.activate(s.A, running), "precious"), h1.hook("web", "prepare", "root")))
+	s.activate(s.A, stopped)
+
+	wait.Until(t, "all nodes vote", func() bool {
+		status, err := site.nodes[0].Status(t.Context())
+		return err == nil && len(status.Voters) == 3
+	})
+	site.nodes[1].Stop()
+	site.nodes[2].Stop()
+	status, err := s.A.Try("status", storeID, scfg)
+	check(t, err)
+	expect(t, "the status", status, "[0 0 0 0]")
+	h2.patience = 5 * time.Minute
+	var start, release errgroup.Group
+	start.Go(func() error { return h2.hook("db", "prepare", "late") })
+	release.Go(func() error { return h1.hook("web", "release") })
+	refused(t, s.A, "quorum", "deactivate_volume", storeID, scfg, stopped)
+	expectError(t, release.Wait(), "quorum")
+
+	site.start("n2")
+	site.start("n3")
+	check(t, start.Wait())
+	check(t, h2.Write("/dev/clade/late", "started"))
+	wait.Until(t, "the stopped guest's disk is detached", func() bool {
+		s.A.Call("status", storeID, scfg)
+		return len(s.volume(stopped).Hosts) == 0
+	})
+	expect(t, "the running guest's data", a.Read(s.A.Path(running)), "precious")
+	check(t, errors.Join(h1.hook("web", "prepare", "root"), h1.hook("web", "release")))
+	expect(t, "what is left", fmt.Sprint(site.volume("root").Hosts, h1.Leftovers()), "[] []")
+}
