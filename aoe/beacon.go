@@ -20,7 +20,7 @@ type NodeBeacon struct {
 
 	// Older releases say neither.
 	Quorum      bool // the node is a working member of a quorum
-	SendsAlerts bool // it has a target for alerts that is not failing
+	SendsAlerts bool // it has targets for alerts, and none is failing
 }
 
 // AppendNodeBeacon appends the broadcast frame of a beacon from the given source address.

@@ -11,7 +11,7 @@ type Group struct {
 	Volumes []string `json:"volumes" doc:"Names of the members"`
 	Health  string   `json:"health" doc:"That of its least healthy member, or closed"`
 
-	Condition string `json:"condition,omitempty" doc:"Of a member: damaged, full or stopped"`
+	Condition string `json:"condition,omitempty" doc:"Of a member: damaged, full, unreachable or stopped"`
 
 	Schedule Schedule `json:"schedule"`
 	Ruled    Schedule `json:"schedule_by_rules,omitzero" required:"false" doc:"From schedules for labels or all"`

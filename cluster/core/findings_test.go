@@ -29,7 +29,7 @@ func TestOneCauseIsOneFinding(t *testing.T) {
 			for _, b := range l.boxes {
 				b.plug(false)
 			}
-		}, "node-1-san-0"},
+		}, "san-down (3 nodes have no carrier on SAN path 0: n1, n2, n3)"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			l := runningLab(t, 3)

@@ -185,11 +185,16 @@ func (m *Machine) message(a *Alert, c Channel) *Message {
 	return x
 }
 
-// SendsAlerts reports whether this node has a channel for alerts that is not failing.
-func (m *Machine) SendsAlerts() bool {
-	return m.now != nil && slices.ContainsFunc(m.now.Channels, func(c Channel) bool {
-		return c != Heartbeat && m.book.Nodes[m.self].Channels[c].Failure == ""
-	})
+// SendsAlerts reports whether this node has channels for alerts, and none of them is failing. Nodes
+// without a quorum then leave the alert to this one.
+func (m *Machine) SendsAlerts() (sends bool) {
+	for c := range m.outboxes {
+		if c != Heartbeat && m.book.Nodes[m.self].Channels[c].Failure != "" {
+			return false
+		}
+		sends = sends || c != Heartbeat
+	}
+	return sends
 }
 
 // serves reports whether the cluster serves volumes, or could if it had any.

@@ -221,3 +221,19 @@ func TestWhenTheStatusReportsAFailingChannel(t *testing.T) {
 		})
 	}
 }
+
+func TestOthersLeaveAlertsOnlyToANodeThatReachesAllTargets(t *testing.T) {
+	x := serving(t)
+	x.o.Channels = []Channel{Heartbeat}
+	if x.run(second); x.SendsAlerts() {
+		t.Error("a heartbeat counts as a target for alerts")
+	}
+	x.o.Channels = []Channel{Webhook, Command, Heartbeat}
+	x.run(second)
+	if x.Done(Heartbeat, &Message{}, "no route"); !x.SendsAlerts() {
+		t.Error("a failing heartbeat counts")
+	}
+	if x.Done(Webhook, &Message{}, "no route"); x.SendsAlerts() {
+		t.Error("a failing webhook does not count")
+	}
+}

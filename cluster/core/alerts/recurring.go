@@ -18,7 +18,7 @@ const (
 
 // faultKey matches the problems of nodes, links and disks. Volumes and the quorum are left out:
 // they also pause for every handoff and election. So are a node's own problems, which repeat these.
-var faultKey = regexp.MustCompile(`^(node|apart|links|disk)-`)
+var faultKey = regexp.MustCompile(`^(node|apart|links|disk)-|^` + report.DeadSANKey + `$`)
 
 func isFault(p *report.Problem) bool {
 	return p.Quiet == "" && p.PatienceNs == 0 && !p.Flapping && faultKey.MatchString(p.Key)

@@ -2,6 +2,7 @@ package report
 
 import (
 	"cmp"
+	"regexp"
 	"slices"
 	"strings"
 )
@@ -10,8 +11,8 @@ import (
 // and for the advice.
 const headlineBytes, riskBytes = 85, 55
 
-// chainAfterBytes is the shortest text before a colon that can stand alone: "no quorum" cannot.
-const chainAfterBytes = 35
+// quotedError matches a parenthesis with a colon in it, which may contain another parenthesis.
+var quotedError = regexp.MustCompile(` \((?:[^()]|\([^()]*\))*: (?:[^()]|\([^()]*\))*\)`)
 
 // Headline says in a few words what has happened.
 func (p *Problem) Headline() string { return cmp.Or(p.headline, firstClauses(p.What, headlineBytes)) }
@@ -41,8 +42,8 @@ func (f *Finding) Details() string {
 	return strings.Join(texts, "; ")
 }
 
-// briefly replaces the headline, which is otherwise the beginning of What.
-func (p *Problem) briefly(headline string) *Problem {
+// Briefly replaces the headline, which is otherwise the beginning of What.
+func (p *Problem) Briefly(headline string) *Problem {
 	p.headline = headline
 	return p
 }
@@ -54,8 +55,10 @@ func (p *Problem) risking(risk string) *Problem {
 }
 
 // firstClauses returns the whole clauses of a text that fit into a limit, but at least one.
-// A second colon marks a chain of errors, which is left out from the first colon on.
+// A second colon marks a chain of errors, which is left out from the first colon on. So is an error
+// in parentheses. A text that says too little before its first colon needs Briefly.
 func firstClauses(text string, limit int) string {
+	text = quotedError.ReplaceAllString(text, "")
 	end, depth, colon := 0, 0, 0
 	for i := 0; i+1 < len(text) && (end == 0 || i <= limit); i++ {
 		rest := text[i:]
@@ -65,12 +68,12 @@ func firstClauses(text string, limit int) string {
 		case text[i] == ')':
 			depth--
 		case depth > 0:
-		case strings.HasPrefix(rest, ": ") && colon >= chainAfterBytes:
+		case strings.HasPrefix(rest, ": ") && colon > 0:
 			return text[:colon]
 		case strings.HasPrefix(rest, ": "):
 			end, colon = i, i
 		case strings.HasPrefix(rest, "; "), strings.HasPrefix(rest, ". "):
-			end = i
+			end, colon = i, 0
 		}
 	}
 	if len(text) <= limit {

@@ -194,9 +194,12 @@ func (s *Status) cloneProblems(state *membership.State) {
 		}
 	}
 	for _, o := range causes {
-		s.add(volumeKey(o.culprit.ID)+"-clones", "resolve the problem of "+o.culprit.Address+
+		p := s.add(volumeKey(o.culprit.ID)+"-clones", "resolve the problem of "+o.culprit.Address+
 			". Until then, reads of inherited blocks wait or fail; blocks that a clone has written are not affected",
 			"%s, which affects its clones: %s", o.Unavailable, membership.ShortList(affected[o.culprit])).urgent()
+		if !o.culprit.Served() {
+			p.Cause = volumeKey(o.culprit.ID)
+		}
 	}
 	s.restoreSpaceNotice()
 	if len(weak) > 0 {

@@ -41,6 +41,9 @@ func TestAParentsDamageIsReportedForItsClones(t *testing.T) {
 		if len(s.Problems) != 1 || s.Problems[0].What != want {
 			t.Errorf("%s: %+v", fault, s.Problems)
 		}
+		if explained := s.Problems[0].Cause == volumeKey(1); explained == s.Volumes[0].Served() {
+			t.Errorf("%s: the cause is %q", fault, s.Problems[0].Cause)
+		}
 		if s.Volumes[2].Health != "degraded" || s.Volumes[3].Health != "healthy" {
 			t.Errorf("%s: v3 is %s, v4 is %s", fault, s.Volumes[2].Health, s.Volumes[3].Health)
 		}

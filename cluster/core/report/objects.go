@@ -99,6 +99,7 @@ func (p *Problem) stage(n Rank) *Problem {
 // Stages of a disk or a node. They rank among those in stagedKeys.
 const (
 	stageSlow     Rank = 1
+	stageLagging  Rank = 7
 	stageCutOff   Rank = 8
 	stageUnusable Rank = 9
 )

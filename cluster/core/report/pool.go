@@ -163,6 +163,11 @@ func (s *Status) poolProblems() {
 		v := &s.Volumes[i]
 		r := v.Space
 		s.receivingNotice(v)
+		if r != nil && !r.Known && v.Health == "down" {
+			for _, p := range s.lackOfCapacity(v.Class) {
+				p.after(hourNs) // the volume may have an alert about its space, which is hidden now
+			}
+		}
 		if r == nil || !r.Known || (r.Safe && !r.Full) || v.Trash != nil {
 			continue
 		}
@@ -193,7 +198,9 @@ func (s *Status) poolProblems() {
 		left := fmt.Sprintf("volume %s (%s) has used %d %% of the space available to it: %s is left", v.Address, v.Name,
 			r.Percent, humanize.IBytes(r.AvailableBytes))
 		if r.Full || r.Percent >= spaceUrgentPercent {
-			s.quietCapacity(v.Class)
+			for _, p := range s.lackOfCapacity(v.Class) {
+				p.quiet(QuietInfo) // the volume's alert says it
+			}
 		}
 		switch {
 		case r.Full, r.AvailableBytes == 0 && !r.expendable: // it is no better if the waiting writes have failed

@@ -107,6 +107,18 @@ func TestVolumesThatRunOutOfSpace(t *testing.T) {
 	})
 }
 
+func TestAFullClusterLeavesTheAlertToItsFullVolume(t *testing.T) {
+	check(t, reported("capacity"), []situation{
+		{"no volume is affected", unchanged, "[capacity notice]|after 0s"},
+		{"a volume is full", func(w *scene) { w.thin(1).Full = true }, "[capacity info]"},
+		{"its space is out of sight", func(w *scene) {
+			w.thin(1)
+			w.isolate()
+			w.Volumes[0].Owned = nil
+		}, "after 1h"},
+	}, (*scene).fill)
+}
+
 // e7.1 is thin, has 1 GiB free, and could allocate 16 GiB more. It grows by 1 GiB a day.
 func TestTheDaysThatAVolumeHasLeft(t *testing.T) {
 	small := func(w *scene, id raid.VolumeID) *wire.PoolReport {

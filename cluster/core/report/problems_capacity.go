@@ -55,13 +55,16 @@ func capacityProblem(s *Status, class membership.DiskClass) {
 		what, c.Overcommit)
 }
 
-// quietCapacity keeps a full cluster or class from sending a second alert beside that of a volume.
-func (s *Status) quietCapacity(class membership.DiskClass) {
-	for i := range s.Problems {
-		if p := &s.Problems[i]; p.Key == CapacityKey || p.Key == CapacityKey+"-"+string(class) {
-			p.quiet(QuietInfo)
+// lackOfCapacity returns the problems and notices that the cluster, or a class, is nearly full.
+func (s *Status) lackOfCapacity(class membership.DiskClass) (out []*Problem) {
+	for _, list := range [][]Problem{s.Problems, s.Notices} {
+		for i := range list {
+			if p := &list[i]; p.Key == CapacityKey || p.Key == CapacityKey+"-"+string(class) {
+				out = append(out, p)
+			}
 		}
 	}
+	return out
 }
 
 // overcommitMax is the overcommitment up to which a nearly full cluster is still healthy.

@@ -200,7 +200,7 @@ func (w *View) diskProblem(s *Status, d *DiskStatus, x *wire.DiskNote, unused bo
 		return
 	}
 	p := s.add(DiskKey(d.ID), do, "disk %d (%s) %s%s", d.ID, d.location(), stateText(d.State), why).
-		stage(stageUnusable).briefly(fmt.Sprintf("disk %d (%s) %s", d.ID, d.Place(), stateText(d.State)))
+		stage(stageUnusable).Briefly(fmt.Sprintf("disk %d (%s) %s", d.ID, d.Place(), stateText(d.State)))
 	if unused {
 		p.risking("no volume has data on it")
 	}

@@ -47,7 +47,11 @@ func (w *View) nodeProblems(out *Status) {
 		case x.ID != out.Self && w.heardOnSAN(x):
 			out.add(nodeKey(x), clusterNetworkAdvice, "node %s is cut off from the cluster network; it still runs, "+
 				"and is heard on the SAN", x.Name).among("nodes are cut off from the cluster network", x.Name).
-				briefly("node " + x.Name + " is cut off from the cluster network").stage(stageCutOff)
+				Briefly("node " + x.Name + " is cut off from the cluster network").stage(stageCutOff)
+		case x.ID != out.Self && w.lagging(x):
+			out.add(nodeKey(x), "see what else uses its CPUs (top), and look for packet loss on its cluster network",
+				"node %s is down: it is connected, but responds too slowly", x.Name).
+				among("nodes are connected, but respond too slowly", x.Name).stage(stageLagging)
 		case x.ID != out.Self && x.State == "booting":
 			out.add(nodeKey(x), "nothing: it is admitted as soon as a majority of the voters answers",
 				"node %s runs, but is not admitted to the cluster yet", x.Name)
@@ -120,32 +124,38 @@ func (w *View) leaderProblems(out *Status) (moved bool) {
 		w.cutOffProblem(out)
 		return false
 	}
-	const meanwhile = "until then no volume is served, and hosts keep trying"
-	// A node that hears no other cannot tell whether the others have a quorum.
-	self, ifAlone := out.Node(out.Self), ""
-	if there == 1 && self != nil && len(out.Nodes) > 2 {
+	self, running := out.Node(out.Self), w.cutOffNodes(out)
+	alone := there == 1 && self != nil
+	// Its own cables may be the cause, unless a working SAN is silent: then the others are off.
+	blind := alone && w.othersMayHaveQuorum(out) && len(out.Nodes) > 2 && (len(running) > 0 || !sanWorks(self.Paths))
+	meanwhile, ifAlone := "; until then no volume is served, and hosts keep trying", ""
+	if blind {
+		meanwhile = ""
 		ifAlone = "only " + self.Name + " is cut off, the others still serve the volumes: check its cluster cable"
 	}
-	if running := w.cutOffNodes(out); len(running) > 0 && !moved {
-		out.add("quorum", clusterNetworkAdvice+"; "+meanwhile, "no quorum: the cluster network has failed; "+
+	var p *Problem
+	if len(running) > 0 && !moved {
+		p = out.add("quorum", clusterNetworkAdvice+meanwhile, "no quorum: the cluster network has failed; "+
 			"%d of %d nodes can be heard there, but the SAN also carries frames from %s", there, len(out.Nodes),
-			nodeNames(running)).urgent().briefly("no quorum: the cluster network has failed").OrIf(ifAlone)
+			nodeNames(running)).urgent().Briefly("no quorum: the cluster network has failed").OrIf(ifAlone)
 	} else {
-		p := out.add("quorum", start+". A majority of the voters must be up; "+meanwhile,
+		p = out.add("quorum", start+". A majority of the voters must be up"+meanwhile,
 			"no quorum: %d of %d nodes can be heard", there, len(out.Nodes)).urgent().stage(stageUnusable)
-		if ifAlone != "" && !sanWorks(self.Paths) {
-			p.briefly("no quorum: node " + self.Name + " hears no other node").
-				risking("no volume is served, unless only " + self.Name + " is cut off").blind = true
+		if blind {
+			p.Briefly("no quorum: node " + self.Name + " hears no other node")
 		}
 		switch {
 		case len(running) > 0:
-		case there == 1 && self != nil && len(self.Paths) > 0 && !sanWorks(self.Paths):
+		case alone && len(self.Paths) > 0 && !sanWorks(self.Paths):
 			// Its own cables are the likely cause. A recovery would fork a working cluster.
 			p.OrIf(ifAlone)
 		default:
 			p.OrIf("they are running, check the cluster network",
 				"the data directories of a majority are lost permanently, stop all nodes, then: clade recover")
 		}
+	}
+	if blind {
+		p.risking("no volume is served, unless only " + self.Name + " is cut off").blind = true
 	}
 	if moved {
 		out.add("moved", "if the other nodes have new addresses, too, "+

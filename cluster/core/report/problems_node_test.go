@@ -112,14 +112,20 @@ func TestNoLeader(t *testing.T) {
 		{"this node's cable is pulled", func(w *scene) {
 			w.isolate()
 			w.path(1).Carrier = false
-		}, "quorum urgent from node-1-san-0|only n1 is cut off|!clade recover"},
+		}, "quorum urgent from node-1-san-0|only n1 is cut off|!no volume is served|!clade recover"},
 		{"this node hears the others only on the SAN", func(w *scene) {
 			w.isolate()
-			w.deafen(1, 2, 3, 4)
-			for i := range w.said(1).Silent {
-				w.said(1).Silent[i].Ns = 0
-			}
-		}, "the cluster network has failed|only n1 is cut off|!clade recover"},
+			w.hearBeacons(2, 3, 4)
+		}, "the cluster network has failed|no volume is served|!still serve|!clade recover"},
+		{"the voters that it does not hear may have a quorum", func(w *scene) {
+			w.isolate()
+			w.hearBeacons(4)
+		}, "the cluster network has failed|only n1 is cut off|!no volume is served|!clade recover"},
+		{"so may those of the previous release", func(w *scene) {
+			w.isolate()
+			w.hearBeacons(2, 3, 4)
+			w.node(2).MaxFeature, w.node(3).MaxFeature = 16, 16
+		}, "only n1 is cut off|!no volume is served"},
 		{"the cable does not explain it while another node answers", func(w *scene) {
 			w.isolate()
 			w.path(1).Carrier, w.Connected = false, []raid.NodeID{4}
@@ -225,4 +231,42 @@ func TestAnUnfinishedUpgrade(t *testing.T) {
 		{"one node is not", func(w *scene) { w.node(3).MaxFeature-- }, "[upgrade info]|previous release: n3 ->"},
 		{"the level is not known yet", func(w *scene) { w.State.FeatureLevel = 0 }, "[]"},
 	}, func(w *scene) { w.below(membership.MaxFeatureLevel) })
+}
+
+// hearBeacons lets n1 receive the beacons of nodes on the SAN.
+func (w *scene) hearBeacons(nodes ...raid.NodeID) {
+	for _, id := range nodes {
+		w.said(1).Silent = append(w.said(1).Silent, wire.SilenceReport{Node: id})
+	}
+}
+
+func TestASlowNodeIsNotCalledCutOff(t *testing.T) {
+	connect := func(w *scene) { w.Connected = []raid.NodeID{2, 3, 4} }
+	check(t, reported("node-3"), []situation{
+		{"only its beacons arrive", func(w *scene) { w.hearBeacons(3) }, "n3 is cut off"},
+		{"it is connected too", func(w *scene) {
+			w.hearBeacons(3)
+			connect(w)
+		}, "responds too slowly|CPUs|!cut off|!systemctl"},
+		{"its last beacon is seconds old", func(w *scene) {
+			w.said(1).Silent, w.from(3).AtNs = []wire.SilenceReport{{Node: 3, Ns: 5e9}}, w.NowNs-20e9
+			connect(w)
+		}, "responds too slowly"},
+		{"it has lacked CPU time", func(w *scene) {
+			w.from(3).Starved = strainTimes
+			connect(w)
+		}, "responds too slowly|!systemctl"},
+		{"its connection has not timed out yet", connect, "n3 is down|systemctl start|!slowly"},
+	}, func(w *scene) { w.kill(3) })
+}
+
+func TestWhatANodeWithoutALeaderLeavesToAnotherSender(t *testing.T) {
+	hear := func(w *scene) { w.SAN.HearsSender = true }
+	elect := func(w *scene) { w.SAN.HearsSender, w.Connected = true, []raid.NodeID{2, 3, 4} }
+	check(t, reported("restarts"), []situation{
+		{"it hears none", unchanged, "node-2-restarts notice|!after 1h"},
+		{"it hears one", hear, "node-2-restarts notice|after 1h"},
+		{"an election delays no other problem", elect, "node-2-restarts notice|!after 1h"},
+	}, (*scene).isolate, func(w *scene) { w.from(2).Starts = strainTimes })
+	check(t, reported("quorum"), []situation{{"an election", elect, "electing|after 1h"}}, (*scene).isolate)
 }

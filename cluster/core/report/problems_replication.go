@@ -80,7 +80,8 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 		p = s.add(key, "stop the hosts at the site whose changes you give up, and run there: "+
 			eitherSide(r, "resync"),
 			"split brain: both %s and %s are primary, and nothing is replicated", v.Title(), FarSide(r)).
-			urgent().among("volumes have a split brain", v.Address)
+			urgent().among("volumes have a split brain", v.Address).
+			Briefly("split brain: both " + v.Title() + " and " + FarSide(r) + " are primary")
 	case r.State == api.ReplicationStopped && r.Role == api.RolePrimary && r.Next != "":
 		p = s.add(key, r.Next, "%s is no longer replicated: %s", v.Title(), r.Message).
 			among("volumes are no longer replicated", v.Address)

@@ -35,8 +35,12 @@ func hasCarrier(x NodeStatus) bool {
 	return x.State == "up" && slices.ContainsFunc(x.Paths, func(p wire.PathReport) bool { return p.Carrier })
 }
 
-// markDeadSAN makes the problems of the SAN paths urgent if no node has one left, and marks the
-// volumes that only AoE hosts use. These keep their owners and disks, so their health stays.
+// DeadSANKey is the key of the problem that no node has a SAN path left.
+const DeadSANKey = "san-down"
+
+// markDeadSAN reports a SAN that no node can use, as the one cause of the problems of all paths. It
+// marks the volumes that only AoE hosts use. These keep their owners and disks, so their health
+// stays.
 func (w *View) markDeadSAN(out *Status) {
 	needsSAN := func(v *membership.Volume) bool { return plan.Needed(w.State, v)&plan.AoE != 0 }
 	if out.Leader == 0 || slices.ContainsFunc(out.Nodes, hasCarrier) ||
@@ -48,15 +52,24 @@ func (w *View) markDeadSAN(out *Status) {
 			v.Condition = Unreachable
 		}
 	}
+	if deadPathKey(out.Problems) == "" {
+		return
+	}
+	do := "correct the SAN interfaces"
 	for i := range out.Problems {
-		if p := &out.Problems[i]; p.deadPath {
-			if p.Do == cableAdvice || p.Do == cablesAdvice {
-				p.Do = "check the SAN's switch, then the cables"
-			}
-			p.Do += "; until then " + sanOutage
-			p.urgent().risking(sanOutage)
+		p := &out.Problems[i]
+		if !p.deadPath {
+			continue
+		}
+		p.Cause, p.deadPath = DeadSANKey, false
+		if p.Do == cableAdvice || p.Do == cablesAdvice {
+			do = "check the SAN's switch, then the cables"
+		} else {
+			p.fallback = p.Do
 		}
 	}
+	out.add(DeadSANKey, do, "no node has a working SAN path, so %s", sanOutage).
+		Briefly("no node has a working SAN path").urgent().risking(sanOutage).deadPath = true
 }
 
 const (
@@ -77,7 +90,7 @@ func (s *Status) carrierProblem(x *NodeStatus, path int) {
 	}
 	p.risking("AoE hosts cannot reach it").stage(1)
 	if len(x.Paths) > 1 {
-		p.briefly("node " + x.Name + " has no working SAN path left").Do = cablesAdvice
+		p.Briefly("node " + x.Name + " has no working SAN path left").Do = cablesAdvice
 	}
 }
 

@@ -216,12 +216,17 @@ func TestALostCarrierIsUrgentOnlyIfNoNodeHasOne(t *testing.T) {
 			t.Errorf("the cluster is %s, and its volume %s: %s", s.Health, s.Volumes[0].HealthText(), f.What)
 		}
 		if f.Urgent {
-			return "urgent: " + f.Risk() + " -> " + f.Do
+			_, do := f.Text()
+			return "urgent: " + f.Risk() + " -> " + do
 		}
 		return f.Risk()
 	}
 	check(t, risk, []situation{
 		{"the only switch is dead", unplugAll, "urgent: AoE hosts cannot reach any volume|SAN's switch"},
+		{"all interfaces are disabled", func(w *scene) {
+			unplugAll(w)
+			w.eachPath(func(p *wire.PathReport) { p.Fault, p.Interface = wire.InterfaceDisabled, "e1" })
+		}, "urgent: AoE hosts|ip link set e1 up|!switch"},
 		{"one node is still connected", func(w *scene) {
 			unplugAll(w)
 			w.path(1).Carrier = true

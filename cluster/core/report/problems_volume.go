@@ -98,7 +98,7 @@ func (s *Status) volumeProblem(v *VolumeStatus) {
 			kind = "volumes are degraded, and tolerate only " + count(uint64(v.Tolerates), "more disk failure")
 		}
 		s.add(key, do, "%s%s", degradedText(v), progress(v.Resync)).after(patienceNs).among(kind, v.Address).
-			stage(Rank(max(9-v.Tolerates, 0))).briefly("volume " + v.Title() + " " + redundancyLeft(v))
+			stage(Rank(max(9-v.Tolerates, 0))).Briefly("volume " + v.Title() + " " + redundancyLeft(v))
 	}
 }
 

@@ -202,7 +202,8 @@ func (w *Watch) Beacon(nowNs, rxNs int64, s *membership.State, path int, frame [
 	if b.Quorum {
 		w.quorumNs = nowNs
 	}
-	if b.SendsAlerts && (b.Quorum || node < w.cfg.Node) {
+	earlier := node < w.cfg.Node && s.Node(node) != nil // a removed node reports only its removal
+	if b.SendsAlerts && (b.Quorum || earlier) {
 		w.senderNs = nowNs
 	}
 	if h := w.heardFrom(nowNs, s, node, b.Path); h != nil {

@@ -223,3 +223,22 @@ func TestWhenJumboFramesMayBeTurnedOn(t *testing.T) {
 		}
 	}
 }
+
+func TestWhichNodeIsLeftToSendAnAlert(t *testing.T) {
+	n := newSAN(t, 3)
+	n.watches[1].SendsAlerts = true
+	expect := func(when string, want ...bool) {
+		t.Helper()
+		n.run(2 * second)
+		got := []bool{n.watches[0].HearsSender(n.nowNs), n.watches[2].HearsSender(n.nowNs)}
+		if !slices.Equal(got, want) {
+			t.Errorf("%s: nodes 1 and 3 leave it to node 2: %v", when, got)
+		}
+	}
+	expect("no node has a quorum", false, true)
+	n.watches[1].Quorum = true
+	expect("node 2 has a quorum", true, true)
+	n.watches[1].Quorum = false
+	n.State.Nodes = slices.Delete(n.State.Nodes, 1, 2)
+	expect("node 2 was removed", false, false)
+}

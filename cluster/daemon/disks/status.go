@@ -64,6 +64,7 @@ func (m *Manager) Problems() (out []report.Problem) {
 		row := state.DiskUUID(s.Ident.UUID)
 		if what, do := m.trouble(state, s); what != "" && (row == nil || row.State != membership.DiskDetached) {
 			p := report.Problem{Key: report.LocalDiskKey(s.Path), What: "disk " + s.Path + " of this node: " + what, Do: do}
+			p.Briefly("disk " + s.Path + " of this node cannot be used")
 			if row != nil && row.Node == m.opt.ID.Node { // only this node knows where another's disk is
 				p.Cause = report.DiskKey(row.ID) // the whole cluster says so
 			}

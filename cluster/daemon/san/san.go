@@ -368,6 +368,7 @@ func (s *SAN) Problems(cause func(path int) string) (out []report.Problem) {
 		if p.Err != "" {
 			out = append(out, report.Problem{Key: fmt.Sprintf("local-san-%d", p.Path), Cause: cause(p.Path),
 				What: fmt.Sprintf("SAN path %d (%s) of this node: %s", p.Path, p.Interface, p.Err), Do: "check the interface: ip link"})
+			out[len(out)-1].Briefly(fmt.Sprintf("SAN path %d (%s) of this node cannot be used", p.Path, p.Interface))
 		}
 	}
 	return out
