@@ -338,6 +338,36 @@ func TestAFailureOfTheClusterNetworkSendsOneAlert(t *testing.T) {
 	}
 }
 
+func TestADeadSANSendsOneAlertWhicheverLinksHadFailedBefore(t *testing.T) {
+	t.Parallel()
+	for _, before := range [][]raid.NodeID{nil, {1}, {2, 3}} {
+		l := runningLab(t, 3)
+		l.create(1, 2, 1)
+		a := newAlertLab(l)
+		plug := func(in bool, nodes ...raid.NodeID) (sent []alerts.Message) {
+			a.sent = nil
+			for _, id := range nodes {
+				l.box(id).plug(in)
+			}
+			a.watch(5)
+			a.step(10, 9*second)
+			return a.sent
+		}
+		for _, id := range before {
+			plug(false, id)
+		}
+		if sent := plug(false, 1, 2, 3); len(sent) != 1 || !sent[0].Urgent || !strings.Contains(sent[0].Do, "switch") {
+			t.Errorf("after the links of %v, the switch sends %+v", before, sent)
+		}
+		others := slices.DeleteFunc([]raid.NodeID{1, 2, 3}, func(id raid.NodeID) bool {
+			return slices.Contains(before, id)
+		})
+		if sent := plug(true, others...); len(sent) != 1 || sent[0].Event != alerts.End {
+			t.Errorf("without the links of %v, its repair sends %+v", before, sent)
+		}
+	}
+}
+
 func TestAVolumeThatADeadSANHasStoppedIsNotBlamedOnItsDisk(t *testing.T) {
 	l := runningLab(t, 3)
 	l.create(1, 2, 1)

@@ -34,15 +34,15 @@ func (o *Observation) serving() bool { return o.Status.Leader != 0 && o.Status.L
 // runsMachine is false for a node of an earlier release, which only runs its notify command.
 func runsMachine(n *report.NodeStatus) bool { return membership.CapAlerts.At(n.MaxFeature) }
 
-// running returns this node and those that are up: the leader first, then by id.
+// running returns the leader, and then by id this node and those that are up. A node that lacks
+// CPU time may miss the leader's heartbeats, and must not decide in its place.
 func (o *Observation) running() (out []*report.NodeStatus) {
 	s := o.Status
 	for i := range s.Nodes {
 		switch n := &s.Nodes[i]; {
-		case n.State != "up" && n.ID != s.Self:
 		case n.ID == s.Leader:
 			out = slices.Insert(out, 0, n)
-		default:
+		case n.State == "up" || n.ID == s.Self:
 			out = append(out, n)
 		}
 	}

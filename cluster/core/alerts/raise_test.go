@@ -244,3 +244,36 @@ func TestANodeThatLeadsLongAfterAnOutageReportsACrashPromptly(t *testing.T) {
 	w.nodes[0].crash()
 	w.expect(2*settleNs, "begin node-1")
 }
+
+func TestACauseThatTakesOverEffectsSendsOneMessage(t *testing.T) {
+	x := serving(t)
+	stopped := report.Problem{Key: "volume-1", Urgent: true, Cause: missingDisk.Key, What: "v1 is not served"}
+	x.show(missingDisk, stopped)
+	x.expect(minute, "begin disk-1")
+	stopped.Cause = report.QuorumKey
+	x.show(missingDisk, stopped, report.Problem{Key: report.QuorumKey, Urgent: true})
+	if m := x.expect(minute, "begin quorum")[0]; !strings.Contains(m.Summary, stopped.What) {
+		t.Errorf("the alert says %q", m.Summary)
+	}
+}
+
+func TestAProblemThatSwingsBetweenTwoStagesSendsOneAlert(t *testing.T) {
+	w := newWorld(t, 1, Webhook)
+	opening, failed := missingDisk, missingDisk
+	opening.PatienceNs, failed.Stage = 10*minute, 9
+	for range 30 {
+		for _, p := range []report.Problem{opening, failed} {
+			w.problems = []report.Problem{p}
+			w.run(3 * second)
+		}
+	}
+	w.expect(0, "begin disk-1")
+}
+
+func TestANodeThatMissesHeartbeatsLeavesDecisionsToItsLeader(t *testing.T) {
+	x := serving(t)
+	x.s.Leader, x.s.LeaseValid = 2, false
+	x.s.Nodes[1].State, x.s.Nodes[2].State = "down", "down"
+	x.show(report.Problem{Key: "node-1", What: "node n1 is booting"})
+	x.expect(5 * minute)
+}

@@ -27,6 +27,8 @@ type tracked struct {
 	report.Problem
 	object    string
 	rank      report.Rank
+	peak      report.Rank // its highest recent rank
+	peakNs    int64       // when it last had that rank
 	beganNs   int64
 	dueNs     int64 // since when it has been as bad, as explained and as patient as it is now
 	lasted    bool  // for long enough to be reported
@@ -71,8 +73,14 @@ func (t *tracker) observe(o *Observation, problems []report.Problem, calm, stead
 		}
 		worsened := rank > k.rank || (k.explained && !explained && !p.Urgent) ||
 			(k.Quiet != "" && p.Quiet == "") || p.PatienceNs < k.PatienceNs
-		if worsened || (calm && !p.Urgent && p.PatienceNs < report.RebootNs) {
+		// If a relapse restarted the wait, a problem that swings between stages would never be due.
+		recent := o.NowNs-k.peakNs < settleNs
+		relapsed := recent && rank > k.rank && rank <= k.peak
+		if (worsened && !relapsed) || (calm && !p.Urgent && p.PatienceNs < report.RebootNs) {
 			k.dueNs = o.NowNs
+		}
+		if !recent || rank >= k.peak {
+			k.peak, k.peakNs = rank, o.NowNs
 		}
 		k.Problem, k.rank, k.explained = p, rank, explained
 		k.lasted = p.Quiet == "" && o.NowNs-k.dueNs >= max(settleNs, p.PatienceNs)
@@ -227,7 +235,10 @@ func (t *tracker) news(book *Book) []report.Problem {
 		})
 		dueRoots[x.root] = dueRoots[x.root] || (untold[name] && x.due())
 	}
-	return t.report(func(x *object) bool { return untold[x.object] && dueRoots[x.root] })
+	// A new cause lists the effects that it takes over from other alerts, or "worse" would follow.
+	return t.report(func(x *object) bool {
+		return dueRoots[x.root] && (untold[x.object] || (untold[x.root] && x.Quiet == ""))
+	})
 }
 
 // plannedStop reports whether a node has recently been stopped on purpose.
