@@ -107,3 +107,17 @@ func TestAFailedErasureIsReportedUntilTheDiskIsGone(t *testing.T) {
 	l.must(os.Remove(path))
 	l.nodes[0].until("the advice has ended", func(s *report.LocalStatus) bool { return !advisesWipe(s) })
 }
+
+func TestOtherUsersCannotReadADiskFile(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 1, 1)
+	n := l.nodes[0]
+	path := filepath.Join(n.dir, "disk")
+	n.kill()
+	l.must(os.Chmod(path, 0o644))
+	n.start()
+	wait.Until(t, "the file is private", func() bool {
+		info, err := os.Stat(path)
+		return err == nil && info.Mode().Perm() == 0o640
+	})
+}

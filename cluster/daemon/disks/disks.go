@@ -11,6 +11,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"os"
 	"slices"
 	"strconv"
 	"sync"
@@ -344,8 +345,11 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 	cfg.HardDisk = m.isHardDisk(m.opt.Node.State().Disk(o.Identity.Disk))
 	cfg.Pacing = m.opt.Node.State().Has(membership.CapPacedDisks)
 	cfg.Progress = m.replayProgress(x)
-	dev := x.dev
+	dev, path := x.dev, x.Path
 	m.wg.Go(func() {
+		if err := makePrivate(path); err != nil {
+			m.opt.Log.Warn("all local users can read a disk file", "path", path, "err", err)
+		}
 		f := &x.found
 		if f.disk, f.err = m.replays.open(dev, cfg, int64(memory)/4); f.err == nil {
 			f.has = f.disk.Holdings()
@@ -354,6 +358,17 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 		}
 		m.opt.Inbox.Put(func() { m.opened(x) }) // likewise
 	})
+}
+
+// makePrivate denies other users a disk file. One that an operator has created is usually readable
+// by everybody, and it now holds volumes and the cluster's keys.
+func makePrivate(path string) error {
+	const others = 0o007
+	info, err := os.Stat(path)
+	if err != nil || !info.Mode().IsRegular() || info.Mode()&others == 0 {
+		return err
+	}
+	return os.Chmod(path, info.Mode()&^others)
 }
 
 // replayProgress returns the function that reports a disk's recovery, for the status and the log.
