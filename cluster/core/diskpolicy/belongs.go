@@ -66,7 +66,7 @@ func (p *Policy) departed(s *membership.State, d *Disk) bool {
 
 // AfterRemoval returns the state by which a leaving node judges its disks. The members disconnect
 // it when they apply its removal, so it may never apply that itself, and is only refused. A refusal
-// alone is no evidence: the state of a node that was away may not know what its disks are needed for.
+// alone is no evidence: a node that was away may not know what its disks are needed for.
 func AfterRemoval(s *membership.State, self raid.NodeID, refused func() bool) *membership.State {
 	if n := s.Node(self); n == nil || !n.Leaving || !refused() {
 		return s

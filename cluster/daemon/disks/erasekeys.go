@@ -54,7 +54,8 @@ func (m *Manager) reportKeys(path string, disk store.Identity, cause error) {
 		if _, b, err := diskformat.ReadState(path); err != nil || b.State.DiskUUID(disk.UUID) == nil {
 			return
 		}
-		m.opt.Notice(key, fmt.Sprintf("the previous disk %d still holds the cluster's keys: %v", disk.Disk, Cause(cause)),
+		m.opt.Notice(key,
+			fmt.Sprintf("the previous disk %d still holds the cluster's keys: %v", disk.Disk, Cause(cause)),
 			"before it leaves the site, and if you do not need its data: "+refusal.Command("disk", "wipe", path))
 		select {
 		case <-m.opt.Inbox.Quit:
