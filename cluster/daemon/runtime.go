@@ -60,7 +60,7 @@ type Options struct {
 	WrapDevice func(path string, dev device.Device) device.Device
 	// VolatileCache keeps unsynced writes in memory, so that a killed process loses them as in a power cut.
 	VolatileCache bool
-	// DurableAfter shortens the time for which block maps expect drives to lose committed writes.
+	// DurableAfter shortens the time for which drives are expected to lose committed writes.
 	DurableAfter time.Duration
 	// HardDisks gives all disks the timing of a hard disk.
 	HardDisks bool
@@ -274,7 +274,8 @@ func (r *Runtime) newNode(caught bool) error {
 			HeartbeatTicks: int(t.RaftHeartbeat / t.RaftTick), Observer: r.events},
 		Lease:     lease.VoterOptions{PromiseNs: int64(t.Lease)},
 		DurableNs: int64(cmp.Or(r.opt.DurableAfter, durableAfter)),
-		Owner:     owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend},
+		Owner: owner.Config{ScrubNs: max(int64(r.cfg.Scrub), 0), Lend: store.Lend,
+			SettleNs: int64(r.opt.DurableAfter)},
 		Planner: plan.Config{SpareNs: max(int64(r.cfg.Spare), 0), RebuildNs: max(int64(r.cfg.Spare), 0),
 			Restored: caught},
 	}

@@ -84,6 +84,7 @@ type migrator struct {
 	table        regionTable
 
 	proposedNs int64 // when the progress was last proposed
+	hasData    bool  // a region was copied, perhaps by another owner
 	settling   settling
 
 	recoder *recoder // copies instead if the layout changes; destinations is then nil
@@ -116,7 +117,7 @@ func newMigrator(v *raid.Volume) *migrator {
 	if len(v.Dests) == 0 || v.Swapped {
 		return nil
 	}
-	m := &migrator{destinations: v.Dests, next: v.Copied}
+	m := &migrator{destinations: v.Dests, next: v.Copied, hasData: v.Copied > 0 || v.Recodes()}
 	n := uint32(0)
 	for i := 0; i < len(v.Dests); i += v.Recoding.GroupSize() {
 		n += v.Dests[i].MiB(v)
@@ -263,6 +264,7 @@ func (m *migrator) ended(r *pendingRegion, full bool, nowNs int64) {
 		r.fails++
 		return
 	}
+	m.hasData = true
 	m.pending = slices.DeleteFunc(m.pending, func(x *pendingRegion) bool { return x == r })
 }
 

@@ -42,8 +42,14 @@ func PlanSalvage(v *raid.Volume, floor raid.Floor, reports map[raid.DiskID]*raid
 func salvageChoice(v *raid.Volume, floor raid.Floor, reports []diskReport, candidates raid.DiskSet) *choice {
 	c := &choice{forced: true, end: knownCommitted(v, reports), parityFrom: noSeq}
 	newest := newestList(reports)
+	// A disk that has lost all its checkpoints is blank too. So the volume's first disks are taken
+	// to have lost its creation only if the others are too few.
+	creationLost := !v.EveryExtentKeeps(v.Disks().Minus(disksWhere(reports, diskReport.blank)))
+	isNew := func(d raid.DiskID) bool {
+		return (creationLost || v.Member(d).Came > 0) && joinedJustBefore(v, d, floor, newest)
+	}
 	for _, r := range reports {
-		if r.gone || !candidates.Has(r.disk) || (r.blank() && !joinedJustBefore(v, r.disk, floor, newest)) {
+		if r.gone || !candidates.Has(r.disk) || (r.blank() && !isNew(r.disk)) {
 			continue
 		}
 		if list := r.rep.InSyncList; list != nil && list.Places.Extents > 0 && !v.HasMigrated(r.disk, list) {
@@ -104,8 +110,8 @@ func lostOnlyLaterEpochs(v *raid.Volume, reports []diskReport, r diskReport) boo
 // seconds. Such a disk may have lost its whole shard, which held only writes of that time. A floor
 // is older than the lost seconds, and so is an epoch with many steps.
 func joinedJustBefore(v *raid.Volume, d raid.DiskID, floor raid.Floor, newest *raid.InSyncList) bool {
-	m := v.Member(d)
-	undated := slices.ContainsFunc(v.ShardsOn(d), func(s raid.ShardRef) bool { return s.Gen <= v.UndatedMoves() })
+	m, moves := v.Member(d), v.UndatedMoves()
+	undated := moves > 0 && slices.ContainsFunc(v.ShardsOn(d), func(s raid.ShardRef) bool { return s.Gen <= moves })
 	migrating := raid.DestOnlyDisks(v.Dests, v.Extents).Has(d)
 	if !m.InSync || undated || m.Filled.Steps > 0 || migrating {
 		return false // the disk came for older data

@@ -9,6 +9,7 @@ import (
 
 func init() {
 	stories = append(stories, story{"CUTOVER_SETTLED", aCutoverWaitsForTheCopyToSettle},
+		story{"CUTOVER_SETTLED", anIdleVolumeWaitsForItsCopyToo},
 		story{"SALVAGE_UNMOVED", theOtherShardsOutliveALostCopy},
 		story{"SALVAGE_LOST_EPOCH", theOtherShardsOutliveALostCopy},
 		story{"SALVAGE_FILLED", anUnfinishedCopyIsNotSalvaged})
@@ -75,14 +76,27 @@ func aCutoverWaitsForTheCopyToSettle(t testing.TB) {
 	w.mustRead(2, 12)
 }
 
-// An idle volume does not wait: B and C can replace the copy.
+// No host has written during the migration. One does just after the cutover.
+func anIdleVolumeWaitsForItsCopyToo(t testing.TB) {
+	tr, w := migrateA(t)
+	history := [][]*raidtest.Disk{tr.images()}
+	for ; !tr.v.Full(); history = append(history, tr.images()) {
+		tr.pass(100 * ms)
+	}
+	w = tr.handOver(w)
+	w.write(1, 21)
+	tr.pass(100 * ms)
+	tr.powerCut(w)
+	tr.disks[diskD-1] = history[max(len(history)-50, 0)][diskD-1]
+	tr.disk(diskC).Damage()
+	tr.requestSalvage()
+	tr.awaitSalvage().mustRead(0, 10)
+}
+
+// The drives lose more than they are assumed to. The volume was idle, so B and C can replace the copy.
 func theOtherShardsOutliveALostCopy(t testing.TB) {
 	tr, w := migrateA(t)
-	before := tr.images()
-	if tr.pass(second); !tr.v.Full() {
-		t.Fatal("an idle volume waits for its copy to settle")
-	}
-	w = tr.salvageFrom(w, before)
+	w = tr.salvageFrom(w, tr.images())
 	for block := range 4 {
 		w.mustRead(block, byte(10+block))
 	}

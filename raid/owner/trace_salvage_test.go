@@ -14,7 +14,8 @@ func init() {
 		story{"SALVAGE_DISCARD", aSalvageInventsNoBlock}, story{"SALVAGE_RESUME", aSalvageOutlivesItsOwner},
 		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk},
 		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks}, story{"SALVAGE_SCRUB", aScrubFollowsASalvage},
-		story{"SALVAGE_NEW_ADVISED", aLostGrowthIsSalvaged})
+		story{"SALVAGE_NEW_ADVISED", aLostGrowthIsSalvaged},
+		story{"SALVAGE_CREATED", firstDisksCountOnlyIfNeeded})
 }
 
 // lostGrowth grows a mirror from disks 1 and 2 onto disks 3 and 4, which lose all of it in a power
@@ -80,6 +81,25 @@ func aSalvageKeepsOnlyNewBlankDisks(t testing.TB) {
 	}
 	if salvageable(6, 5, 0) || salvageable(5, 4, 2) {
 		t.Fatal("blank disks count although they held older data")
+	}
+}
+
+// A volume is too young for a floor. Its shards have generation 0, as those of every new volume do.
+func firstDisksCountOnlyIfNeeded(t testing.TB) {
+	all := DiskSet{1, 2, 3}
+	for blanks, want := range []DiskSet{all, {2, 3}, all, all} {
+		v := &Volume{Layout: Layout{K: 2, M: 1, UnitBytes: BlockBytes}, Epoch: 2, LastActive: 1,
+			Extents: []Extent{{Regions: 1, Shards: []Placement{{Disk: 1}, {Disk: 2}, {Disk: 3}}}}}
+		reports := map[DiskID]*Report{}
+		for i, d := range all {
+			v.Members, reports[d] = append(v.Members, Member{Disk: d, InSync: true}), &Report{Damaged: true}
+			if i >= blanks {
+				reports[d].Start = 1
+			}
+		}
+		if got := PlanSalvage(v, Floor{}, reports); !slices.Equal(got, want) {
+			t.Fatalf("with %d blank disks the salvage keeps %v, want %v", blanks, got, want)
+		}
 	}
 }
 
