@@ -84,6 +84,7 @@ func (m *Map) commit(o *op) {
 func (m *Map) handChange(o *op) {
 	c, fx := &m.change, m.fx
 	for _, b := range c.blocks {
+		m.setChecksum(b.place, b.data)
 		c.write(b.place*raid.BlockBytes, b.data)
 	}
 	io := c.request(fx)

@@ -142,7 +142,8 @@ func (m *Map) sendCombined() {
 	if len(all.ops) == 0 {
 		return
 	}
-	for _, place := range all.maps {
+	for i, place := range all.maps {
+		m.setChecksum(place, all.mapData[i*raid.BlockBytes:][:raid.BlockBytes])
 		all.request.add(place*raid.BlockBytes, raid.BlockBytes)
 	}
 	io, first := all.request.request(m.fx), all.ops[0]

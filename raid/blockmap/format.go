@@ -134,8 +134,9 @@ const (
 	atMended        = 204 // likewise, at level 16
 	atTimezone      = 208 // likewise, at level 16; padded with zeros
 
-	atLost    = atSweep + 256
-	atRevoked = atSweep + 384
+	atLost     = atSweep + 256
+	atRevoked  = atSweep + 384
+	atChecksum = atSweep + 400
 )
 
 var errNoMap = errors.New("the volume's block map is damaged: its first block is invalid")
@@ -277,9 +278,10 @@ func (s *Snapshot) encode(b []byte) {
 func (s *Snapshot) decode(b []byte) {
 	le := binary.LittleEndian
 	*s = Snapshot{
-		Gen: le.Uint32(b), Parent: le.Uint32(b[4:]), root: entry(le.Uint64(b[8:])), ID: [16]byte(b[16:]), TimeMs: int64(le.Uint64(b[32:])),
-		Size: le.Uint64(b[40:]), Blocks: le.Uint64(b[48:]), Flags: le.Uint32(b[56:]), Name: string(bytes.TrimRight(b[64:snapshotBytes], "\x00")),
-		ArrivedS: le.Uint32(b[60:]),
+		Gen: le.Uint32(b), Parent: le.Uint32(b[4:]), root: entry(le.Uint64(b[8:])), ID: [16]byte(b[16:]),
+		TimeMs: int64(le.Uint64(b[32:])), Size: le.Uint64(b[40:]), Flags: le.Uint32(b[56:]),
+		ArrivedS: le.Uint32(b[60:]), Name: string(bytes.TrimRight(b[64:snapshotBytes], "\x00")),
+		Blocks: le.Uint64(b[48:]) & (1<<56 - 1), // see tableChecksum
 	}
 }
 

@@ -2,6 +2,7 @@ package blockmap
 
 import (
 	"bytes"
+	"crypto/subtle"
 	"fmt"
 	"maps"
 	"slices"
@@ -99,6 +100,34 @@ func init() {
 }
 
 var mendStories = map[string]func(t testing.TB) string{
+	// A salvage rebuilds blocks from parity, which may add the changes of another block of the row.
+	"MEND_CHECKSUM": func(t testing.TB) (why string) {
+		s := newStraight(t, sealedThin())
+		s.mustWrite(0, filled(1))
+		s.create("first")
+		s.mustWrite(0, filled(2))
+		path, volume, home := s.pathTo(0), s.m.cfg.Volume, s.m.cfg.Home
+		places := append(path[:levelsMax:levelsMax], home, home+1)
+		first := s.versions(places...)
+		s.mustWrite(1, filled(3))
+		second := s.versions(places...)
+		s.mustWrite(2, filled(4))
+		for place, third := range s.versions(places...) {
+			if !Recognizes(volume, place, first[place]) || !Recognizes(volume, place, third) {
+				why += fmt.Sprintf("block %d is not recognized. ", place)
+			}
+			if Recognizes(volume+1, place, third) || Recognizes(volume, place+1, third) {
+				why += fmt.Sprintf("block %d is recognized elsewhere. ", place)
+			}
+			subtle.XORBytes(third, third, first[place])
+			subtle.XORBytes(third, third, second[place])
+			mixed := place == home || place == path[levelsMax-1]
+			if (mixed && Recognizes(volume, place, third)) || Recognizes(volume, place, filled(0)) {
+				why += fmt.Sprintf("something that block %d has never held is recognized. ", place)
+			}
+		}
+		return why
+	},
 	// The first write after a snapshot copies the path to its block. One copy is lost, and its
 	// place holds the same block of a deleted snapshot.
 	"MEND_SEAL": func(t testing.TB) (why string) {
@@ -501,4 +530,14 @@ func TestAMendOfACachedMapTakesSeveralTurns(t *testing.T) {
 	expect(t, "idle after a turn", s.m.Idle(), false)
 	s.settle()
 	expect(t, "idle after two", s.m.Idle(), true)
+}
+
+func TestCombinedWritesCarryChecksums(t *testing.T) {
+	s := newStraight(t, sealedThin())
+	for l := range uint64(leafBlocks) { // a stream
+		s.mustWrite(l, filled(1))
+		if leaf := s.pathTo(l)[levelsMax-1]; !Recognizes(s.m.cfg.Volume, leaf, s.owner.disk[leaf]) {
+			t.Fatalf("after block %d, the leaf has no valid checksum", l)
+		}
+	}
 }

@@ -59,6 +59,9 @@ type Config struct {
 	// Written returns the bytes of the volume that a write changes, by its header; 0 bytes:
 	// unknown. nil: always unknown.
 	Written func(*raid.ReqHeader) (off uint64, bytes int)
+
+	// Recognizes reports whether data proves to be some version of a block. nil: no data does.
+	Recognizes func(volume raid.VolumeID, block uint64, data []byte) bool
 }
 
 const (

@@ -182,7 +182,8 @@ func TestWhatASalvageDoesWithARow(t *testing.T) {
 			}
 			job.got[role] = [][]byte{block}
 		}
-		rebuild, discard, lost := job.sortRows(raid.NewCoder(raid.Layout{K: c.k, M: 3 - c.k}), !c.again)
+		rebuild, discard, lost := job.sortRows(raid.NewCoder(raid.Layout{K: c.k, M: 3 - c.k}), !c.again,
+			func(uint32) raid.Roles { return 0 })
 		got := []byte(c.row)
 		for role := range got {
 			if len(rebuild[role]) > 0 {

@@ -257,7 +257,9 @@ func (o *Owner) repairParity(c *fillJob) {
 		return
 	}
 	p := &o.parity
-	rebuild, discard, lost := c.sortRows(o.code, p.regions[c.key.Region] == 0)
+	rebuild, discard, lost := c.sortRows(o.code, p.regions[c.key.Region] == 0, func(no uint32) raid.Roles {
+		return o.provenParities(c, no)
+	})
 	p.regions[c.key.Region]++
 	consistent := true
 	for role := range c.got {
@@ -279,20 +281,53 @@ func (o *Owner) repairParity(c *fillJob) {
 	}
 }
 
-// sortRows returns by role the blocks to compute from the data, and those to mark as lost. A parity
-// cannot supply a missing data block: it may belong to other versions of the row's other blocks,
-// and would yield bytes that no host has written. Any copy of a mirror is valid. Bad blocks are
-// rebuilt only if withBad is set, because a disk may be unable to store them.
-func (c *fillJob) sortRows(code *raid.Coder, withBad bool) (rebuild, discard [][]uint32, lostRows uint64) {
+// provenParities returns the parities that yield the only missing data block of a row, if that
+// proves to be a version of the block: see Config.Recognizes. The scrub that follows stores it.
+func (o *Owner) provenParities(c *fillJob, no uint32) (proven raid.Roles) {
+	k, read := o.code.K, make([][]byte, len(c.got))
+	for role, blocks := range c.got {
+		if blocks != nil {
+			read[role] = blocks[no-c.first]
+		}
+	}
+	missing := slices.IndexFunc(read[:k], isNil)
+	if o.cfg.Recognizes == nil || slices.ContainsFunc(read[missing+1:k], isNil) {
+		return 0
+	}
+	block := o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: no}, missing) / raid.BlockBytes
+	var version []byte
+	for role := k; role < len(read); role++ {
+		row := make([][]byte, len(read))
+		copy(row, read[:k])
+		if row[role] = read[role]; row[role] == nil {
+			continue
+		}
+		o.code.Rebuild(row, raid.Roles(0).With(missing))
+		if bytes.Equal(row[missing], version) || (version == nil && o.cfg.Recognizes(o.v.ID, block, row[missing])) {
+			version, proven = row[missing], proven.With(role)
+		}
+	}
+	return proven
+}
+
+// sortRows returns by role the blocks to compute from the data, and those to mark as lost. Without
+// proof, a parity cannot supply a missing data block: it may belong to other versions of the row's
+// other blocks, and would yield bytes that no host has written. Any copy of a mirror is valid. Bad
+// blocks are rebuilt only if withBad is set, because a disk may be unable to store them.
+func (c *fillJob) sortRows(code *raid.Coder, withBad bool, provenParities func(no uint32) raid.Roles) (
+	rebuild, discard [][]uint32, lostRows uint64) {
 	rebuild, discard = make([][]uint32, len(c.got)), make([][]uint32, len(c.got))
 	row, buffer := make([][]byte, len(c.got)), make([]byte, raid.BlockBytes)
 	for _, no := range c.blocks() {
 		complete := c.good(no, row, code.K) == code.K && (code.K == 1 || !slices.ContainsFunc(row[:code.K], isNil))
+		var proven raid.Roles
 		if !complete {
-			lostRows++
+			if proven = provenParities(no); proven == 0 {
+				lostRows++
+			}
 		}
 		for role, blocks := range c.got {
-			if blocks == nil || (complete && row[role] != nil) {
+			if blocks == nil || (complete && row[role] != nil) || proven.Has(role) {
 				continue
 			}
 			stored := blocks[no-c.first]

@@ -15,7 +15,8 @@ func init() {
 		story{"SALVAGE_SOURCES", noDiskIsWipedBesideBadBlocks}, story{"SALVAGE_STALE", aSalvageSkipsALongStaleDisk},
 		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks}, story{"SALVAGE_SCRUB", aScrubFollowsASalvage},
 		story{"SALVAGE_NEW_ADVISED", aLostGrowthIsSalvaged},
-		story{"SALVAGE_CREATED", firstDisksCountOnlyIfNeeded})
+		story{"SALVAGE_CREATED", firstDisksCountOnlyIfNeeded}, story{"SALVAGE_PROOF", aSalvageInventsNoBlock},
+		story{"SALVAGE_ONE_VERSION", aSalvageKeepsOneRecognizedVersion})
 }
 
 // lostGrowth grows a mirror from disks 1 and 2 onto disks 3 and 4, which lose all of it in a power
@@ -175,6 +176,7 @@ func aSalvageKeepsOlderBlocks(t testing.TB) {
 // C's parity belongs to another version of block 0, so it cannot supply block 1.
 func aSalvageInventsNoBlock(t testing.TB) {
 	tr := unequalLosses(t)
+	tr.recognize(1, 11)
 	tr.applyOn(diskB)
 	tr.disk(diskB).LoseInPlace(RowKey{}, 1)
 	tr.requestSalvage()
@@ -187,6 +189,70 @@ func aSalvageInventsNoBlock(t testing.TB) {
 	if kind, lost := w.done[tr.tokens].Kind, w.o.Status().Scrub.Lost; kind != DoneUnreadable || lost != 1 {
 		t.Fatalf("the read of the lost block ends with %v; %d rows are lost", kind, lost)
 	}
+}
+
+// recognize makes some values of a block prove themselves, as the blocks of a block map do.
+func (tr *trace) recognize(block uint64, values ...byte) {
+	tr.configure = func(c *Config) {
+		c.Recognizes = func(_ VolumeID, at uint64, data []byte) bool {
+			return at == block && slices.Contains(values, data[0])
+		}
+	}
+}
+
+// Block 1 is torn, and its two parities yield different versions of it.
+func aSalvageKeepsOneRecognizedVersion(t testing.TB) {
+	tr := newTrace(t, Layout{K: 2, M: 2, UnitBytes: BlockBytes})
+	tr.rosters, tr.salvages = true, true
+	tr.recognize(1, 11, 21)
+	w := tr.serve()
+	w.write(0, 10)
+	w.write(1, 11)
+	tr.pass(2 * second)
+	older := tr.disk(diskD).Copy()
+	w.write(1, 21)
+	tr.pass(100 * ms)
+	tr.powerCut(w)
+	tr.disks[diskD-1] = older
+	tr.applyOn(diskB)
+	tr.disk(diskB).LoseInPlace(RowKey{}, 1)
+	tr.disk(diskA).Damage()
+	tr.disk(diskB).Damage()
+	tr.requestSalvage()
+	w = tr.takeover()
+	w.held = func(q DiskRequest) bool { // the scrub that follows must not do the salvage's work
+		return is[*ReqRead](q) && !tr.v.Salvage && tr.v.ParityFrom == 0
+	}
+	tr.until("the volume is served", w.o.Admitting)
+	w.kill()
+	tr.lose(diskC)
+	w = tr.serve()
+	tr.tokens++
+	w.o.Read(tr.now, &IO{Token: tr.tokens, Offset: BlockBytes, Bytes: BlockBytes})
+	if tr.pass(second); w.done[tr.tokens].Kind == DoneRead {
+		t.Fatal("the other parity is kept, so block 1 changes when a disk fails")
+	}
+}
+
+func TestASalvageRebuildsARecognizedBlock(t *testing.T) {
+	tr, w := salvageTrace(t)
+	tr.recognize(1, 11, 21)
+	older := tr.disk(diskC).Copy()
+	w.write(1, 21)
+	tr.pass(100 * ms)
+	tr.powerCut(w)
+	tr.disks[diskC-1] = older
+	tr.applyOn(diskB)
+	tr.disk(diskB).LoseInPlace(RowKey{}, 1)
+	tr.disk(diskB).Damage()
+	tr.requestSalvage()
+	w = tr.awaitSalvage()
+	if tr.pass(5 * second); w.o.Status().Scrub.Lost != 0 {
+		t.Fatal("its row counts as lost")
+	}
+	w.kill()
+	tr.lose(diskC)
+	tr.serve().mustRead(1, 11)
 }
 
 // C has an old parity with a valid checksum, in a region that no disk knows to have changed.

@@ -8,6 +8,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
+	"clade/raid/blockmap"
 	"clade/raid/owner"
 )
 
@@ -167,7 +168,7 @@ func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	fr.Schedule.noteTakeover()
 	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks,
 		writtenBy
-	cfg.Scheduler = &fr.scheduler
+	cfg.Scheduler, cfg.Recognizes = &fr.scheduler, blockmap.Recognizes
 	v.strict = cfg.Strict
 	v.handoff.freeNs = v.FreeNs
 	v.handoff.overNs = 0 // otherwise it could forward a write, and then execute a newer one (A.4.9)
