@@ -41,7 +41,7 @@ func (l *Log) noteProblem(e *api.Event) {
 // events that are missing there. So a new leader continues where the previous one has stopped.
 type Problems struct {
 	differSinceMs map[problemID]int64
-	latest        map[problemID]report.Problem // as last seen, because counts in their texts grow
+	latest        map[problemID]report.Problem // as last seen at their worst stage, because counts in their texts grow
 }
 
 // Observation is what a node knows at one time.
@@ -81,6 +81,9 @@ func (p *Problems) Step(l *Log, self string, o *Observation) (out []api.Event) {
 	differing, latest := map[problemID]int64{}, maps.Clone(present)
 	for _, id := range slices.Compact(all) {
 		x, exists := present[id]
+		if was := p.latest[id]; exists && was.Stage > x.Stage {
+			latest[id] = was // on its way back, a node that was down looks cut off for a moment
+		}
 		last := l.problems[id]
 		open := last.Outcome == api.OutcomeStarted
 		// An effect, such as a volume that is degraded because a node is down, is left out unless

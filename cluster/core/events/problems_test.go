@@ -2,6 +2,7 @@ package events
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 
 	"clade/cluster/api"
@@ -34,6 +35,22 @@ func TestAFollowerReportsOnlyWhatTheLeaderCannotKnow(t *testing.T) {
 	h.watch(2, 1, own, problems[2])
 	h.has(t, "problem", "warning clade started: n2 reports: a typo", "warning clade started: n2 reports: two histories",
 		"error clade started: n2 reports: no quorum", "info clade ended: resolved: n2 reports: no quorum")
+}
+
+func TestTheEndOfAProblemNamesItsWorstStage(t *testing.T) {
+	h := newHouse()
+	var p Problems
+	down, starting := report.Problem{Key: "node-3", What: "down"}, report.Problem{Key: "node-3", What: "cut off"}
+	down.Stage, starting.Stage = 2, 1
+	for _, problems := range append(slices.Repeat([][]report.Problem{{down}}, 5),
+		[]report.Problem{starting}, nil, nil, nil, nil, nil) {
+		h.nowMs += 1000
+		s := &report.Status{Self: 1, Leader: 1, Problems: problems}
+		for _, e := range p.Step(h.log, "n1", &Observation{NowMs: h.nowMs, State: &h.state, Status: s}) {
+			h.record(e)
+		}
+	}
+	h.has(t, "problem", "warning clade started: down", "info clade ended: resolved: down")
 }
 
 func TestAProblemOfANodeIsFiledUnderThatNode(t *testing.T) {
