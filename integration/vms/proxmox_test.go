@@ -111,6 +111,28 @@ func TestProxmoxIgnoresOtherSnapshots(t *testing.T) {
 	s.ExpectNothingLeft()
 }
 
+func TestProxmoxDeletesWhatAScheduleForAllVolumesCovers(t *testing.T) {
+	s, _, _ := newProxmox(t)
+	s.AddStorage()
+	_, err := s.Cluster.Settings().Update(t.Context(), api.Settings{TrashPeriod: "7d"})
+	check(t, err)
+	rule := api.SnapshotRule{All: true, Schedule: api.Schedule{Hourly: 2, Monthly: 1}}
+	_, err = s.Cluster.SetSnapshotRule(t.Context(), rule, api.ActionOptions{})
+	check(t, err)
+	awaitSnapshot := func(disk string) {
+		wait.Until(t, "the schedule has run", func() bool { return len(s.snapshots(disk)) > 0 })
+	}
+	disk := s.alloc(s.A, 100, nil)
+	awaitSnapshot(disk)
+	template := fmt.Sprint(s.A.Call("create_base", storeID, scfg, disk))
+	clone := s.clone(s.A, template, 101)
+	awaitSnapshot("vm-101-disk-0")
+	s.snapshot(s.A, clone, "vzdump")
+	s.activate(s.A, clone, "vzdump")
+	s.free(s.A, clone, template)
+	s.ExpectNothingLeft()
+}
+
 func TestProxmoxKeepsAnOperatorsUndoSnapshot(t *testing.T) {
 	s, _, _ := newProxmox(t)
 	s.AddStorage()
