@@ -203,8 +203,13 @@ func (o *Owner) salvageStep() {
 		}
 		p.extent, p.planned = p.extent+1, false
 	}
-	if o.mayPropose() {
-		o.scrub.Lost = max(o.scrub.Lost, p.lost)
+	if !o.mayPropose() {
+		return
+	}
+	o.scrub.Lost = max(o.scrub.Lost, p.lost)
+	if o.v.LostRows == 0 && o.scrub.unrecorded(o.v) { // the first write may need that: see writesBesideHoles
+		o.propose(raid.VolumeCommand{Kind: raid.CmdLost, LostRows: o.scrub.Lost})
+	} else {
 		o.propose(raid.VolumeCommand{Kind: raid.CmdSalvaged})
 	}
 }
@@ -257,8 +262,13 @@ func (o *Owner) repairParity(c *fillJob) {
 		return
 	}
 	p := &o.parity
+	var lostRows blockSet
 	rebuild, discard, lost := c.sortRows(o.code, p.regions[c.key.Region] == 0, func(no uint32) raid.Roles {
-		return o.provenParities(c, no)
+		proven := o.provenParities(c, no)
+		if proven == 0 {
+			lostRows.add(no)
+		}
+		return proven
 	})
 	p.regions[c.key.Region]++
 	consistent := true
@@ -278,6 +288,8 @@ func (o *Owner) repairParity(c *fillJob) {
 	if consistent {
 		delete(p.regions, c.key.Region)
 		p.lost += lost
+		// These rows have no parity left to protect, so the mend of a map may write their other blocks.
+		o.scrub.unreadable.add(c.key, lostRows, o.now-confirmLossNs)
 	}
 }
 

@@ -16,7 +16,8 @@ func init() {
 		story{"SALVAGE_NEW", aSalvageKeepsOnlyNewBlankDisks}, story{"SALVAGE_SCRUB", aScrubFollowsASalvage},
 		story{"SALVAGE_NEW_ADVISED", aLostGrowthIsSalvaged},
 		story{"SALVAGE_CREATED", firstDisksCountOnlyIfNeeded}, story{"SALVAGE_PROOF", aSalvageInventsNoBlock},
-		story{"SALVAGE_ONE_VERSION", aSalvageKeepsOneRecognizedVersion})
+		story{"SALVAGE_ONE_VERSION", aSalvageKeepsOneRecognizedVersion},
+		story{"SALVAGE_WRITABLE", aLostRowIsWritableRightAfterASalvage})
 }
 
 // lostGrowth grows a mirror from disks 1 and 2 onto disks 3 and 4, which lose all of it in a power
@@ -189,6 +190,23 @@ func aSalvageInventsNoBlock(t testing.TB) {
 	if kind, lost := w.done[tr.tokens].Kind, w.o.Status().Scrub.Lost; kind != DoneUnreadable || lost != 1 {
 		t.Fatalf("the read of the lost block ends with %v; %d rows are lost", kind, lost)
 	}
+}
+
+// A mend writes immediately, and never again to a block whose write has failed.
+func aLostRowIsWritableRightAfterASalvage(t testing.TB) {
+	tr := unequalLosses(t)
+	tr.applyOn(diskB)
+	tr.disk(diskB).LoseInPlace(RowKey{}, 1)
+	tr.requestSalvage()
+	w := tr.takeover()
+	w.o.RecordLostRows(true)
+	tr.until("the volume is served", w.o.Admitting)
+	looksWhole := func(v *Volume) bool { return v.Salvages > 0 && v.ParityFrom == 0 && v.LostRows == 0 }
+	if slices.ContainsFunc(tr.versions, looksWhole) {
+		t.Fatal("the lost rows are recorded only after the volume is served")
+	}
+	w.write(0, 30)
+	w.mustRead(0, 30)
 }
 
 // recognize makes some values of a block prove themselves, as the blocks of a block map do.
