@@ -49,9 +49,7 @@ flags-quick  := -p 4 -parallel 4
 flags-sample := -p 3 -run 'SurvivesTheLossOfItsOwner|AllNodesRestart|TestScripts|TestFixedSeeds'
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
-# .ci/run reads the version, and sets GOLANGCI if it can install that version without compiling it.
-GOLANGCI_VERSION := 2.12.2
-GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v$(GOLANGCI_VERSION)
+GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
 SLOW_PHASES := $(shell grep -o '^[a-z][^ ]*' .ci/slow-tests | sort -u)
 
 .DEFAULT_GOAL := help

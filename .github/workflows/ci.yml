@@ -19,6 +19,9 @@ jobs:
       - uses: actions/setup-go@v5
         with:
           go-version-file: go.mod
+      - uses: actions/setup-node@v4
+        with:
+          node-version-file: .node-version
       # The tests create network namespaces and loop devices.
       - uses: mamba-org/setup-micromamba@v2 # .ci/run takes the S3 server from conda-forge
       - run: |

@@ -9,7 +9,7 @@ import (
 	"os"
 	"testing"
 
-	"go.yaml.in/yaml/v3"
+	"go.yaml.in/yaml/v4"
 )
 
 func TestTheManifestHasValidParameters(t *testing.T) {

@@ -11,8 +11,7 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"

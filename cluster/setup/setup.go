@@ -15,8 +15,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/aoe"
 	"clade/aoe/link"

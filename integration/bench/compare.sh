@@ -5,7 +5,7 @@
 set -euo pipefail
 ref=$1 count=$2 bench=$3
 shift 3
-benchstat=golang.org/x/perf/cmd/benchstat@v0.0.0-20260908200009-22c9c6c9d4da
+benchstat=golang.org/x/perf/cmd/benchstat@v0.0.0-20260929162123-406019bb8b68
 top=$(git rev-parse --show-toplevel)
 commit=$(git rev-parse --verify --quiet "$ref^{commit}") || { echo "compare: no commit $ref" >&2; exit 2; }
 tree=$(mktemp -d)

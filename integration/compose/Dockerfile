@@ -5,7 +5,7 @@ FROM scratch AS local
 COPY bin/clade /clade
 ENTRYPOINT ["/clade"]
 
-FROM golang:1.26 AS build
+FROM golang:1.27 AS build
 WORKDIR /src
 COPY go.mod go.sum ./
 RUN go mod download

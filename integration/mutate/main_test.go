@@ -103,7 +103,7 @@ func TestSurvivorsAreListed(t *testing.T) {
 	module := t.TempDir()
 	must(os.CopyFS(module+"/integration/mutate/probe", os.DirFS("probe")))
 	t.Chdir(module)
-	write("go.mod", "module clade\ngo 1.26\n")
+	write("go.mod", "module clade\ngo 1.27\n")
 	write("p.go", subject)
 	write("p_test.go", subjectTests)
 	expect("",

@@ -1,5 +1,5 @@
 // Command openapi generates a TypeScript client from the OpenAPI description with standard tools,
-// and runs client.mts against a cluster in this process. It needs npm, and downloads the tools.
+// and runs client.mts against a cluster in this process. It needs Node.js 26, and downloads the tools.
 package main
 
 import (
@@ -21,12 +21,13 @@ import (
 //go:embed client.mts
 var program []byte
 
+// openapi-typescript needs the compiler API of TypeScript 5.
 const script = `
 npm install --silent --no-package-lock --ignore-scripts --prefix . \
-	openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3 @types/node@20.19.0
+	openapi-typescript@7.13.0 openapi-fetch@0.17.0 typescript@5.9.3 @types/node@26.6.13
 npx openapi-typescript "$CLADE_URL/v1/openapi.json" --output clade.d.ts
-npx tsc --strict --skipLibCheck --target es2022 --module nodenext client.mts
-node client.mjs`
+npx tsc --strict --skipLibCheck --noEmit --target esnext --module nodenext client.mts
+node client.mts`
 
 func main() {
 	if err := run(); err != nil {

@@ -12,7 +12,7 @@ import (
 	"clade/integration/need"
 )
 
-const oasdiff = "github.com/oasdiff/oasdiff@v1.39.0"
+const oasdiff = "github.com/oasdiff/oasdiff@v1.46.0"
 
 // TestTheAPIStaysCompatible compares the descriptions that running nodes serve.
 func TestTheAPIStaysCompatible(t *testing.T) {

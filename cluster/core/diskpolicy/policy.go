@@ -11,8 +11,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"

@@ -9,8 +9,7 @@ import (
 	"os"
 	"path/filepath"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/diskpolicy"
 	"clade/cluster/core/wire"

@@ -3,8 +3,7 @@ package disks
 import (
 	"context"
 	"fmt"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/inbox"

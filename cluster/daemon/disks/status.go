@@ -2,8 +2,8 @@ package disks
 
 import (
 	"strconv"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"clade/cluster/core/diskpolicy"

@@ -8,8 +8,7 @@ import (
 	"net/netip"
 	"slices"
 	"testing"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/nvme/target"
 	"clade/cluster/core/nvme/targettest"

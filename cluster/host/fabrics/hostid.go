@@ -1,10 +1,10 @@
 package fabrics
 
 import (
+	"crypto/sha1"
 	"path/filepath"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/host/machine"
 	"clade/store/device"
@@ -26,7 +26,7 @@ func (h Host) id(root string) uuid.UUID {
 			return id
 		}
 	}
-	derived := uuid.NewSHA1(uuid.Nil, []byte(h.NQN+read(firmwareFile)+read("/etc/machine-id")))
+	derived := nameBasedID(uuid.Nil(), h.NQN+read(firmwareFile)+read("/etc/machine-id"))
 	if h.NQN != localNQN(root) {
 		return derived
 	}
@@ -36,6 +36,13 @@ func (h Host) id(root string) uuid.UUID {
 		_ = storeID(root, id) // the next boot computes the same ID
 	}
 	return renewIfCloned(root, id)
+}
+
+// nameBasedID returns a UUID of version 5. Reservations name hosts by their IDs, so it must never change.
+func nameBasedID(space uuid.UUID, name string) uuid.UUID {
+	sum := sha1.Sum(append(space[:], name...))
+	sum[6], sum[8] = sum[6]&0x0f|0x50, sum[8]&0x3f|0x80 // the version and the variant
+	return uuid.UUID(sum[:16])
 }
 
 func storeID(root string, id uuid.UUID) error {
@@ -51,7 +58,7 @@ func renewIfCloned(root string, id uuid.UUID) uuid.UUID {
 		return id
 	}
 	if used {
-		id = uuid.NewSHA1(id, []byte(firmware))
+		id = nameBasedID(id, firmware)
 		if storeID(root, id) != nil {
 			return id // the next boot computes the same ID
 		}

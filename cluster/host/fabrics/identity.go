@@ -7,8 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/nvme"
 	"clade/cluster/local/datadir"
@@ -46,7 +45,7 @@ func LocalHost(keyFile string) (Host, error) {
 	if err != nil || h.NQN != "" {
 		return h, err
 	}
-	h.NQN = uuidNQNPrefix + uuid.NewString()
+	h.NQN = uuidNQNPrefix + uuid.New().String()
 	if err := os.MkdirAll(filepath.Dir(NQNFile), 0o755); err != nil {
 		return h, err
 	}

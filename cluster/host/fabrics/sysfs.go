@@ -9,8 +9,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/nvme/target"
 	"clade/cluster/host/machine"

@@ -16,8 +16,7 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh"

@@ -7,8 +7,7 @@ import (
 	"fmt"
 	"os"
 	"slices"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"

@@ -12,8 +12,7 @@ import (
 	"syscall"
 	"testing"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh"

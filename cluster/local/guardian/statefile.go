@@ -10,8 +10,8 @@ import (
 	"path/filepath"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"golang.org/x/sys/unix"
 
 	"clade/cluster/local/datadir"

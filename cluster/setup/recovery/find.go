@@ -11,8 +11,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"github.com/pelletier/go-toml/v2"
 
 	"clade/cluster/local/config"

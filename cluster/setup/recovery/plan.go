@@ -6,9 +6,9 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"uuid"
 
 	"github.com/dustin/go-humanize"
-	"github.com/google/uuid"
 
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"

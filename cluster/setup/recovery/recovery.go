@@ -16,8 +16,8 @@ import (
 	"path/filepath"
 	"slices"
 	"time"
+	"uuid"
 
-	"github.com/google/uuid"
 	"go.etcd.io/raft/v3/raftpb"
 
 	"clade/aoe"

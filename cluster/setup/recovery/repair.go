@@ -7,8 +7,7 @@ import (
 	"io/fs"
 	"slices"
 	"time"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/core/report"
 	"clade/cluster/local/config"

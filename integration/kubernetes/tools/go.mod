@@ -2,7 +2,7 @@
 // Do not run 'go mod tidy': it also resolves the tests of all dependencies.
 module clade/integration/kubernetes/tools
 
-go 1.26.0
+go 1.27.0
 
 tool (
 	github.com/kubernetes-csi/external-provisioner/v5/cmd/csi-provisioner

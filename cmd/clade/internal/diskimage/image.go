@@ -13,8 +13,7 @@ import (
 	"io"
 	"os"
 	"strings"
-
-	"github.com/google/uuid"
+	"uuid"
 
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/diskimage/qcow2"
