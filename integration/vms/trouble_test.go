@@ -70,7 +70,8 @@ func TestGuestsOnFullDisks(t *testing.T) {
 	refused(t, s.A, "not enough space", "clone_image", scfg, storeID, template, 103)
 	refused(t, s.A, "not enough space", "activate_volume", storeID, scfg, disk, "first")
 	expect(t, "the list", s.A.List(nil), before)
-	check(t, errors.Join(b.hook("web", "prepare", "root"), b.hook("web", "release")))
+	check(t, errors.Join(b.hook("web", "prepare", "root"), a.hook("web", "migrate", "root"),
+		a.hook("web", "prepare", "root"), b.hook("web", "release"), a.hook("web", "release")))
 	expect(t, "the data on another host", b.Read(s.activate(s.B, disk)), "new")
 	s.step(s.B, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
 	expect(t, "the data after a rollback", b.Read(s.activate(s.B, disk)), "old")
@@ -82,29 +83,39 @@ func TestGuestsOnFullDisks(t *testing.T) {
 	check(t, b.Write(s.B.Path(disk), "works again"))
 }
 
+func newPeers(t *testing.T) (prod, dr *site) {
+	prod, dr = newSite(t), newSiteOf(t, "dr", 1, 1<<30)
+	invitation, err := prod.Replication().Invite(t.Context(), api.InvitationSpec{})
+	check(t, err)
+	_, err = dr.Replication().AddPeer(t.Context(), api.PeerSpec{Token: invitation.Token, CapacityBytes: 1 << 29,
+		Slots: &api.SlotRange{First: 20, Last: 29}})
+	check(t, err)
+	return prod, dr
+}
+
+func (s *site) replicate(volume string) {
+	s.t.Helper()
+	_, err := s.Replication().Start(s.t.Context(), volume, api.ReplicationSpec{Peer: "dr"})
+	check(s.t, err)
+	_, err = s.Replication().Sync(s.t.Context(), volume)
+	check(s.t, err)
+}
+
 func TestGuestsSwitchOverToAnotherSite(t *testing.T) {
 	t.Parallel()
 	ctx := t.Context()
-	prod, dr := newSite(t), newSiteOf(t, "dr", 1, 1<<30)
+	prod, dr := newPeers(t)
 	here, a, _ := prod.proxmox()
 	there, b, _ := dr.proxmox()
 	here.AddStorage()
 	there.AddStorage()
-	invitation, err := prod.Replication().Invite(ctx, api.InvitationSpec{})
-	check(t, err)
-	_, err = dr.Replication().AddPeer(ctx, api.PeerSpec{Token: invitation.Token, CapacityBytes: 1 << 29,
-		Slots: &api.SlotRange{First: 20, Last: 29}})
-	check(t, err)
 
 	disk := here.alloc(here.A, 100, nil)
 	name := here.volume(disk).Name
 	check(t, a.Write(here.activate(here.A, disk), "old"))
 	here.snapshot(here.A, disk, "first")
 	check(t, a.Write(here.A.Path(disk), "new"))
-	_, err = prod.Replication().Start(ctx, name, api.ReplicationSpec{Peer: "dr"})
-	check(t, err)
-	_, err = prod.Replication().Sync(ctx, name)
-	check(t, err)
+	prod.replicate(name)
 	here.step(here.A, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
 	here.step(here.A, nil, "volume_resize", scfg, storeID, disk, 16<<20, 0)
 
@@ -122,7 +133,7 @@ func TestGuestsSwitchOverToAnotherSite(t *testing.T) {
 	expectReplica(there.A, b)
 
 	here.activate(here.A, disk)
-	_, err = prod.Replication().Demote(ctx, name, api.DemoteOptions{})
+	_, err := prod.Replication().Demote(ctx, name, api.DemoteOptions{})
 	expectError(t, err, "may still be in use")
 	here.deactivate(here.A, disk)
 	_, err = prod.Replication().Demote(ctx, name, api.DemoteOptions{})
@@ -137,6 +148,66 @@ func TestGuestsSwitchOverToAnotherSite(t *testing.T) {
 	there.A.Call("volume_snapshot_delete", scfg, storeID, disk, "first")
 	there.free(there.A, disk)
 	there.ExpectNothingLeft()
+}
+
+func TestGuestsFailOverAndBack(t *testing.T) {
+	t.Parallel()
+	ctx := t.Context()
+	prod, dr := newPeers(t)
+	here, a, _ := prod.proxmox()
+	there, b, _ := dr.proxmox()
+	here.AddStorage()
+	there.AddStorage()
+	h1, h2, h3 := prod.newHost("h1"), dr.newHost("h2"), dr.newHost("h3")
+	prod.create("root")
+	const root = "/dev/clade/root"
+	disk := here.alloc(here.A, 100, nil)
+	link, volumes := here.activate(here.A, disk), []string{"root", here.volume(disk).Name}
+	each := func(do func(volume string) (*api.Result, error)) {
+		t.Helper()
+		for _, volume := range volumes {
+			wait.NoError(t, func() error { _, err := do(volume); return err })
+		}
+	}
+	check(t, h1.hook("web", "prepare", "root"))
+	check(t, errors.Join(a.Write(link, "replicated"), h1.Write(root, "replicated")))
+	here.snapshot(here.A, disk, "first")
+	prod.replicate(volumes[0])
+	prod.replicate(volumes[1])
+
+	prod.nodes[0].Stop()
+	a.reboot()
+	h1.reboot()
+	each(func(v string) (*api.Result, error) {
+		return dr.Replication().Promote(ctx, v, api.PromoteOptions{Force: true, Schedule: true})
+	})
+	there.activate(there.A, disk)
+	check(t, errors.Join(h2.hook("web", "prepare", "root"), h3.hook("web", "migrate", "root"),
+		h3.hook("web", "prepare", "root"), h2.hook("web", "release")))
+	expectError(t, h2.hook("web", "prepare", "root"), "locked by host h3")
+	expect(t, "the data after the failover", []string{b.Read(link), h3.Read(root)}, "[replicated replicated]")
+	check(t, errors.Join(b.Write(link, "on dr"), h3.Write(root, "on dr")))
+
+	prod.start("n1")
+	h1.patience = time.Minute
+	check(t, h1.hook("web", "prepare", "root")) // autostart, in the split brain
+	here.activate(here.A, disk)
+	check(t, errors.Join(a.Write(link, "diverged"), h1.Write(root, "diverged"), h1.hook("web", "release")))
+	here.deactivate(here.A, disk)
+	each(func(v string) (*api.Result, error) { return prod.Replication().Resync(ctx, v, api.DemoteOptions{}) })
+	expectError(t, h1.hook("web", "prepare", "root"), "is a replica")
+	refused(t, here.A, "is a replica", "volume_snapshot_rollback", scfg, storeID, disk, "first")
+
+	each(func(v string) (*api.Result, error) { return dr.Replication().Sync(ctx, v) })
+	there.deactivate(there.A, disk)
+	check(t, h3.hook("web", "release"))
+	each(func(v string) (*api.Result, error) { return dr.Replication().Demote(ctx, v, api.DemoteOptions{}) })
+	each(func(v string) (*api.Result, error) { return prod.Replication().Promote(ctx, v, api.PromoteOptions{}) })
+	check(t, h1.hook("web", "prepare", "root"))
+	expect(t, "the data after the failback", []string{a.Read(here.activate(here.A, disk)), h1.Read(root)},
+		"[on dr on dr]")
+	here.step(here.A, nil, "volume_snapshot_rollback", scfg, storeID, disk, "first")
+	expect(t, "the snapshot from before the disaster", a.Read(here.activate(here.A, disk)), "replicated")
 }
 
 func TestGuestsWithoutAQuorum(t *testing.T) {
