@@ -87,7 +87,7 @@ func TestTheOriginalSiteKnowsBestWhoMayUseAVolume(t *testing.T) {
 	here := func(f *fake, _ *Request) { f.Cluster = "old" }
 	runScenarios(t, func() Request { return requestFor(Volumes, backupOf("db", "e7.5", 1, settings{})) },
 		map[string]scenario{
-			"restricted since":    {all(here, original(nil)), "nobody|not open to all hosts"},
+			"restricted since":    {all(here, original(nil)), "nobody|was open to all hosts"},
 			"closed by the trash": {all(here, original(&api.Trash{})), "!nobody"},
 			"at another site":     {original(nil), "!nobody"},
 			"an unreadable backup": {func(_ *fake, q *Request) {
