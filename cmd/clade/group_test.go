@@ -98,6 +98,7 @@ func groupRefusals(s sites) {
 
 	expect("group add vm1 vm1-logs")
 	expect("group schedule vm1 --daily 1", "keeps 1 daily")
+	expect("volume show vm1-logs", "vm1, which keeps 1 daily")
 	s.await("n1", "group snapshots vm1", "scheduled")
 	expect("volume delete vm1-logs --yes", "become incomplete")
 	s.await("n1", "status", "incomplete group snapshots")

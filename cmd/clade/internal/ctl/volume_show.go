@@ -39,8 +39,10 @@ func printVolume(w io.Writer, s *report.LocalStatus, v *report.VolumeStatus) {
 	if len(v.Clones) > 0 {
 		line("clones", "%s", strings.Join(v.Clones, ", "))
 	}
-	if v.Group != "" {
-		line("group", "%s", v.Group)
+	for i := range s.Groups {
+		if g := &s.Groups[i]; g.Name == v.Group {
+			line("group", "%s, which %s%s", g.Name, service.ScheduleText(g.Schedule), rulesText(&g.Ruled))
+		}
 	}
 	printReplication(line, v.Replication)
 	printBackups(line, v.Backups, s.NowMs)
