@@ -37,6 +37,9 @@ type Access struct {
 	// Shared says that the volume is meant for several hosts at the same time. It outlasts a
 	// detach, so that a fenced host can return. Feature level 17.
 	Shared bool `json:"shared,omitempty"`
+	// Unconfirmed says that the volume is shared only because an attach gave it a second host, which
+	// may have been a mistake. An attach that asks for sharing clears it. Feature level 17.
+	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Unused says that the only attached host has not opened the volume yet. From then on it counts
 	// as a user until it is detached: a host that is cut off, or rebooting, will write again.
 	// Feature level 17.
@@ -169,6 +172,7 @@ func (c *VolumeAttach) apply(s *State, _ Header) Result {
 	}
 	w.Access.LetIn = s.Applied
 	w.Access.Shared = c.Shared || (was.Shared && !c.Exclusive) || s.impliesSharing(w.Access.Hosts)
+	w.Access.Unconfirmed = w.Access.Shared && !c.Shared && (was.Unconfirmed || !was.Shared)
 	w.Access.Unused = (was.Unused || len(was.Hosts) == 0) && s.awaitsUse(&w.Access)
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}

@@ -118,6 +118,7 @@ var unfollowedAdvice = map[string][]string{
 	"it needs a second machine with a host's NQN":                {"host add"},
 	"TestNVMeKeysAreReplacedAndRevoked follows it":               {"host revoke-key"},
 	"TestOperatorsSeeAndClearAReservation runs it":               {"volume clear-reservation"},
+	"TestStatusWarnsOfSharingThatNobodyAskedFor follows it":      {"volume detach"},
 	"TestAlertsAreSetUpAndDelivered follows it":                  {"alert set"},
 	"the problem needs a token that is weeks old":                {"token create", "token revoke"},
 	"it needs a kernel with NVMe/TCP":                            {"host connect"},

@@ -84,8 +84,11 @@ func TestHostAddAttachesOnlyOneHostUnlessShared(t *testing.T) {
 }
 
 // open opens e7.1 on the host that has the MAC 02:01:00:00:00:01.
-func (n *oneNode) open() *initiator.Client {
-	c, err := n.san.NewClient(initiator.Config{MAC: aoe.MAC{2, 1, 0, 0, 0, 1}, Shelf: 7, Slot: 1})
+func (n *oneNode) open() *initiator.Client { return n.openOn(1) }
+
+// openOn is open for the host whose MAC ends in another byte.
+func (n *oneNode) openOn(host byte) *initiator.Client {
+	c, err := n.san.NewClient(initiator.Config{MAC: aoe.MAC{2, 1, 0, 0, 0, host}, Shelf: 7, Slot: 1})
 	if err == nil {
 		n.t.Cleanup(func() { c.Close() })
 		err = c.WriteAt(n.t.Context(), make([]byte, 4096), 0)
@@ -122,6 +125,35 @@ func TestAFurtherHostNeedsSharedWhileTheVolumeIsInUse(t *testing.T) {
 	n.ok(nil, "volume detach db a")
 	n.ok(nil, "volume attach db b")
 	n.ok(nil, "volume attach db a")
+}
+
+func TestStatusWarnsOfSharingThatNobodyAskedFor(t *testing.T) {
+	t.Parallel()
+	n := newUnconfiguredNode(t, "512MiB")
+	n.ok(nil, "host add a --mac 02:01:00:00:00:01")
+	n.ok(nil, "host add b --mac 02:01:00:00:00:02")
+	n.ok(nil, "volume create db --size 1MiB --attach a")
+	n.ok(nil, "volume attach db b")
+	n.prints("volume show db", "attached to a, b, and shared")
+	warns := func() string {
+		out, _, _ := n.pipe(nil, "status")
+		return strconv.FormatBool(strings.Contains(string(out), "used by a and b without --shared"))
+	}
+	n.openOn(1)
+	n.until("false", warns)
+	n.openOn(2)
+	n.until("true", warns)
+	n.ok(nil, "volume detach e7.1 b")
+	n.until("false", warns)
+	n.ok(nil, "volume attach db b")
+	n.openOn(2)
+	n.until("true", warns)
+	n.ok(nil, "volume attach e7.1 a --shared")
+	n.until("false", warns)
+	n.ok(nil, "volume attach db b")
+	n.until("false", warns)
+	n.ok(nil, "volume detach db a b")
+	n.prints("volume show db", "not attached to any host, but stays shared")
 }
 
 func TestAnNVMeHostUsesAVolumeFromItsFirstConnectionUntilItsDetach(t *testing.T) {

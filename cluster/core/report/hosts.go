@@ -2,11 +2,14 @@ package report
 
 import (
 	"encoding/hex"
+	"fmt"
 	"slices"
+	"strings"
 
 	"clade/aoe"
 	"clade/cluster/api"
 	"clade/cluster/core/nvme/target"
+	"clade/cluster/refusal"
 	"clade/membership"
 )
 
@@ -78,6 +81,38 @@ func (s *Status) addHosts(state *membership.State) {
 		x.Volumes = append(x.Volumes, attached[h.Name]...)
 		s.Hosts = append(s.Hosts, x)
 	}
+}
+
+// sharingNotices reports volumes that several hosts use although nobody has asked for sharing. Idle
+// hosts may be attached without --shared, and two that then mount an ordinary file system destroy it.
+func (w *View) sharingNotices(out *Status) {
+	for i := range out.Volumes {
+		v := &out.Volumes[i]
+		if !w.State.Volumes[i].Access.Unconfirmed {
+			continue
+		}
+		users := matching(v.Attached, v.isConnected)
+		if len(users) < 2 {
+			continue
+		}
+		confirm := []any{"volume", "attach", v.Address, users[0], "--shared"}
+		if v.NVMeOf(users[0]) != nil {
+			confirm = append(confirm, "--nvme")
+		}
+		out.notice(fmt.Sprintf("volume-%d-sharing", v.ID),
+			"detach all hosts but one, as in: "+refusal.Command("volume", "detach", v.Address, users[1])+
+				". If they coordinate their writes: "+refusal.Command(confirm...),
+			"%s (%s) is used by %s without --shared: mounting ext4 or XFS on several hosts destroys it",
+			v.Address, v.Name, strings.Join(users, " and "))
+	}
+}
+
+// isConnected reports whether a host has the volume open. NVMe/TCP reveals only the connection.
+func (v *VolumeStatus) isConnected(host string) bool {
+	if a := v.NVMeOf(host); a != nil {
+		return len(a.Paths) > 0
+	}
+	return slices.ContainsFunc(v.Clients, func(c ClientStatus) bool { return c.Host == host && c.Open && !c.Former })
 }
 
 func nvmeAttachments(s *membership.State, v *membership.Volume) (out []api.NVMeAttachment) {

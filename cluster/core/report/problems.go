@@ -67,6 +67,7 @@ func (w *View) problems(out *Status, due PathDeadlines) {
 	w.linkHoldNotices(out)
 	w.linkSpeedNotices(out)
 	w.nvmeProblems(out, due)
+	w.sharingNotices(out)
 	w.diskProblems(out)
 	w.volumeProblems(out)
 	out.poolProblems()

@@ -189,7 +189,7 @@ func accessText(v *report.VolumeStatus) string {
 	switch v.Access {
 	case report.AccessHosts:
 		sharing := ""
-		if v.Shared && len(v.Attached) == 1 { // otherwise it is obvious
+		if v.Shared {
 			sharing = ", and shared"
 		}
 		return "attached to " + strings.Join(cli.Texts(v.Attached, func(host string) string {
@@ -199,6 +199,9 @@ func accessText(v *report.VolumeStatus) string {
 			return host
 		}), ", ") + sharing
 	case report.AccessNobody:
+		if v.Shared {
+			return "not attached to any host, but stays shared"
+		}
 		return "not attached to any host"
 	}
 	return "open to all hosts"
