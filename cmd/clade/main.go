@@ -2,7 +2,6 @@
 package main
 
 import (
-	"fmt"
 	"os"
 	"strings"
 	_ "time/tzdata" // for schedules and TZ on systems without a zone database
@@ -62,7 +61,7 @@ To try Clade on this machine alone: clade lab up`,
 	if c, _, err := root.Find([]string{"completion"}); err == nil { // cobra's takes any name for a shell, and prints its help
 		c.Args, c.RunE = cli.Args(cobra.NoArgs), func(cmd *cobra.Command, _ []string) error { return cmd.Help() }
 	}
-	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", fmt.Sprintf(".FlagUsagesWrapped %d", cli.Columns)))
+	root.SetUsageTemplate(strings.ReplaceAll(root.UsageTemplate(), ".FlagUsages", " | flagUsages"))
 	return root
 }
 

@@ -16,6 +16,7 @@ func TestAnUnknownCommandWithFlagsGetsASuggestion(t *testing.T) {
 		"volume shrink --json e7.1 --size=1": "Volumes cannot shrink",
 		"volume limit e7.1 --mbps fast":      "or add a unit, as in 20MiB",
 		"volume limit e7.1 --iops 2x":        "write a whole number",
+		"volume create db --macs 300":        "out of range",
 		"volume grow e7.1 --disks a":         "numbers separated by commas",
 		"volume move e7.1 --to n2":           "clade handoff VOLUME NODE",
 		"move e7.1 -n n2":                    "clade handoff VOLUME NODE",

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 )
 
 // EnvOr returns an environment variable, or the default if it is empty.
@@ -40,4 +41,19 @@ func (n negated) Set(text string) error {
 // TimeoutFlag adds --timeout.
 func TimeoutFlag(cmd *cobra.Command, timeout *time.Duration, byDefault time.Duration, usage string) {
 	cmd.Flags().DurationVar(timeout, "timeout", byDefault, usage)
+}
+
+func init() { cobra.AddTemplateFunc("flagUsages", flagUsages) }
+
+// flagUsages lists flags for the help, without the "[=true|false]" that pflag adds to each switch.
+func flagUsages(flags *pflag.FlagSet) string {
+	plain := pflag.NewFlagSet("", pflag.ContinueOnError)
+	flags.VisitAll(func(f *pflag.Flag) {
+		shown := *f
+		if f.Value.Type() == "bool" {
+			shown.Value = struct{ pflag.Value }{f.Value} // hides IsBoolFlag
+		}
+		plain.AddFlag(&shown)
+	})
+	return plain.FlagUsagesWrapped(Columns)
 }

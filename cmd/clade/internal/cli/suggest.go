@@ -2,7 +2,7 @@ package cli
 
 import (
 	"errors"
-	"strconv"
+	"math/big"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -108,21 +108,22 @@ func UnknownFlag(cmd *cobra.Command, err error) error {
 	return e
 }
 
-// expected says what a flag accepts, in place of the error of Go's parser.
+// expected says what a flag accepts. For a number that is too large, pflag says only that it must be an integer.
 func expected(bad *pflag.InvalidValueError) string {
+	number, whole := new(big.Int).SetString(bad.GetValue(), 0)
 	switch kind := bad.GetFlag().Value.Type(); {
-	case errors.Is(bad, strconv.ErrRange):
-		return "the number is out of range"
 	case kind == "bool":
 		return "write true or false, or no value"
 	case kind == "duration":
 		return "write a time, as in 2s"
-	case !errors.Is(bad, strconv.ErrSyntax):
+	case !strings.Contains(kind, "int") && !strings.HasPrefix(kind, "float"):
 		return bad.Unwrap().Error()
 	case strings.HasSuffix(kind, "Slice"):
 		return "write numbers separated by commas, as in 4,5,6"
-	case strings.HasPrefix(kind, "uint"):
+	case strings.HasPrefix(kind, "uint") && (!whole || number.Sign() < 0):
 		return "write a whole number, 0 or more"
+	case whole:
+		return "the number is out of range"
 	}
 	return "write a number"
 }
