@@ -20,6 +20,8 @@ import (
 //     The repair of lost rows must not take them for unused blocks (DURABLE_HELD).
 //   - The old blocks of a move are not reused until the new entries are durable (DURABLE_SOURCE).
 //     A new owner avoids them too: see retired.go.
+//   - Vacated parts are not released until the head without them is durable. An older head would
+//     not match the pool, and the whole volume would be unreadable (DURABLE_VACATED).
 
 // notYet is the time at which an uncommitted change becomes durable.
 const notYet = math.MaxInt64

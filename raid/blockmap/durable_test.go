@@ -244,6 +244,23 @@ func init() {
 		s.salvage(older)
 		return s.holds(1, 0, 1)
 	}
+	// The head loses its last seconds, but the pool has shrunk.
+	stories["DURABLE_VACATED"] = func(t testing.TB) string {
+		c := thin
+		c.Parts, c.DurableNs = []uint64{1 << 14, 1 << 15}, cacheNs
+		s := newStraight(t, c)
+		s.write(0, filled(1))
+		s.resumeShrinking()
+		heads := []map[uint64][]byte{s.versions(thin.Home)} // after each nanosecond
+		for s.nowNs++; !s.vacateStep().Empty; s.nowNs++ {
+			if heads = append(heads, s.versions(thin.Home)); len(heads) > 2*cacheNs {
+				return "the empty part is never released"
+			}
+		}
+		s.m.cfg.Parts = c.Parts[:1]
+		s.salvage(heads[max(0, len(heads)-cacheNs)])
+		return s.holds(0, 0, 1)
+	}
 	// The copy of a move is lost, and all else is kept.
 	stories["DURABLE_COPY"] = func(t testing.TB) string {
 		s := newSpilt(t)

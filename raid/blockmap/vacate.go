@@ -10,6 +10,8 @@ import "sort"
 type vacating struct {
 	parts      int // number of parts to which the map is confined; 0: not confined
 	emptyPages int // the last pages of the other parts, as far as they are known to be empty
+
+	durableNs int64 // from when a power cut cannot bring back a head that names those parts; 0: unknown
 }
 
 // Confine restricts allocation to the first parts of the pool; 0 lifts the restriction.
@@ -34,7 +36,7 @@ func (r *freeSpace) leaves(place uint64) bool {
 }
 
 // Vacate does a step of moving all blocks out of the parts that are being vacated. Empty says that
-// these parts hold no blocks any more, and that this has committed. The first pass may be partial,
+// these parts hold no blocks any more, and that this is durable. The first pass may be partial,
 // because it continues where an earlier one was interrupted.
 func (s *Sweep) Vacate(token uint64) {
 	m, k := s.m, &s.m.Snapshots
@@ -45,8 +47,9 @@ func (s *Sweep) Vacate(token uint64) {
 		switch empty, ok := m.alloc.vacated(); {
 		case !ok:
 			return errWait
-		case empty && s.waits(): // the old entries may still return
-			k.result(Result{Token: token, More: true})
+		case empty && m.space.vacate.durableNs != 0:
+			released := m.now >= m.space.vacate.durableNs && !s.waits()
+			k.result(Result{Token: token, Empty: released, More: !released})
 			return nil
 		case !empty:
 			return s.advance(token, &scan{m: m, cursor: &m.head.sweep.VacateAt, roots: k.roots(),
@@ -56,7 +59,12 @@ func (s *Sweep) Vacate(token uint64) {
 		m.change.begin()
 		m.head.parts, m.head.sweep.VacateAt = uint32(m.space.vacate.parts), 0
 		m.head.sweep.Changed = s.dataBlocks() // the moves have outdated the estimate of fragmentation
-		k.settle(Result{Token: token, Empty: true}, nil)
+		parts, released := m.space.vacate.parts, m.cfg.DurableNs == 0 && !s.waits()
+		k.settle(Result{Token: token, Empty: released, More: !released}, func() {
+			if !released && parts == m.space.vacate.parts {
+				m.space.vacate.durableNs = m.now + m.cfg.DurableNs
+			}
+		})
 		return nil
 	})
 }
