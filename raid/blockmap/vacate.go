@@ -59,9 +59,9 @@ func (s *Sweep) Vacate(token uint64) {
 		m.change.begin()
 		m.head.parts, m.head.sweep.VacateAt = uint32(m.space.vacate.parts), 0
 		m.head.sweep.Changed = s.dataBlocks() // the moves have outdated the estimate of fragmentation
-		parts, released := m.space.vacate.parts, m.cfg.DurableNs == 0 && !s.waits()
+		released := m.cfg.DurableNs == 0 && !s.waits()
 		k.settle(Result{Token: token, Empty: released, More: !released}, func() {
-			if !released && parts == m.space.vacate.parts {
+			if !released && int(m.head.parts) == m.space.vacate.parts { // unless the map was unconfined meanwhile
 				m.space.vacate.durableNs = m.now + m.cfg.DurableNs
 			}
 		})
