@@ -156,3 +156,20 @@ func TestASalvageIsCountedInTheClonesThatDependOnTheVolume(t *testing.T) {
 		}
 	}
 }
+
+// The origin's snapshot may be gone by then, and a pinned origin would have to be copied again.
+func TestASalvageLeavesAFlattenedCloneIndependent(t *testing.T) {
+	for level, pins := range map[Capability]bool{CapSalvageKeeps: false, CapSalvageKeeps - 1: true} {
+		m := servedAt(t, int(level))
+		v := m.s.Volume(1)
+		v.Origin = &Origin{Parent: 1, State: Independent}
+		m.must(1, &KeepSide{Vol: 1, LastActive: 1, Rewind: v.Data.Disks(), Salvage: true})
+		d := m.s.Volume(1).Data
+		d.Active, d.Epoch = false, d.RewindEpoch()
+		m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdActivate, Vol: 1, Epoch: d.Epoch, Ver: d.Ver, F: d.Disks(),
+			Rewind: true, End: 1, ParityFrom: 1}))
+		if o := m.s.Volume(1).Origin; o.Pins() != pins {
+			t.Errorf("at level %d: %+v", level, o)
+		}
+	}
+}

@@ -169,7 +169,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 		w.GrownFromBytes = 0
 		if c.Rewind {
 			s.Groups.noteFenced(c.Vol)
-			w.Origin = s.originForRewind(v)
+			w.Origin = s.originForRewind(v, d.Salvages != v.Data.Salvages)
 		}
 		if d.Salvages != v.Data.Salvages && s.Has(CapOriginSalvages) {
 			s.countOriginSalvage(c.Vol)

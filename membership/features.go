@@ -147,6 +147,7 @@ const (
 	CapSeals         Capability = 17 // the tree blocks of a block map identify themselves
 
 	CapOriginSalvages Capability = 17 // Origin.Salvages
+	CapSalvageKeeps   Capability = 17 // a salvage leaves a flattened clone independent
 	CapErasure        Capability = 17 // nodes report whether they have erased a removed disk's keys
 )
 

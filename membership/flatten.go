@@ -66,8 +66,13 @@ func (c *Flattened) apply(s *State, _ Header) Result {
 }
 
 // originForRewind returns a volume's origin during and after a rewind. The older block map may
-// still inherit blocks, so the origin is pinned until the owner proposes Flattened again.
-func (s *State) originForRewind(v *Volume) *Origin {
+// still inherit blocks, so the origin is pinned until the owner proposes Flattened again. A
+// salvage loses only writes that Flattened has waited for. Its mend would discard the copies of a
+// pinned origin, whose snapshot may be long gone.
+func (s *State) originForRewind(v *Volume, salvage bool) *Origin {
+	if salvage && s.Has(CapSalvageKeeps) {
+		return v.Origin
+	}
 	flattened := v.Origin != nil && !v.Origin.Pins()
 	if !flattened || s.Volume(v.Origin.Parent) == nil || !s.Has(CapRewindPins) {
 		return v.Origin

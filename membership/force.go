@@ -67,7 +67,7 @@ func (c *Force) apply(s *State, h Header) Result {
 	w := *v
 	w.Data = d
 	if len(c.Rewind) > 0 {
-		w.Origin = s.originForRewind(v)
+		w.Origin = s.originForRewind(v, false)
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}

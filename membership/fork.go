@@ -89,7 +89,7 @@ func (c *KeepSide) apply(s *State, _ Header) Result {
 	w := *v
 	w.Data = d
 	if len(c.Rewind) > 0 {
-		w.Origin = s.originForRewind(v)
+		w.Origin = s.originForRewind(v, c.Salvage)
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol}

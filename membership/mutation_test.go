@@ -21,6 +21,8 @@ func TestMutationsOfTables(t *testing.T) {
 		"GROW_MISSING": "TestAVolumeDoesNotGrowOntoMissingDisks",
 		"WON_FOR_EVER": "TestSetIfEmptyHasOneWinner",
 
+		"SALVAGE_FLATTENED": "TestASalvageLeavesAFlattenedCloneIndependent",
+
 		"MOUNT_ONCE":    "TestAMountedValueIsInstalledOnlyOnce",
 		"MOUNT_USED":    "TestAMountedValueIsInstalledOnlyOnce",
 		"MOUNT_HISTORY": "TestASecretThatAnEarlierReleaseReplacedIsNotMounted",

@@ -286,7 +286,7 @@ var mendStories = map[string]func(t testing.TB) string{
 		c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
 		c.flatten()
 		copied, _ := c.m.Clone.locate(0)
-		c.m.cfg.Origin.Pinned = true
+		c.m.cfg.Origin.Pinned, c.m.cfg.Seals = true, true
 		c.salvage(map[uint64][]byte{copied.place: filled(0xEE)})
 		why := c.holds(0, 0, 1)
 		c.flatten()
@@ -540,4 +540,13 @@ func TestCombinedWritesCarryChecksums(t *testing.T) {
 			t.Fatalf("after block %d, the leaf has no valid checksum", l)
 		}
 	}
+}
+
+// Below the level of seals, the cluster pins the origin of every salvaged clone, even if it is gone.
+func TestAMendDuringAnUpgradeKeepsACompleteFlatten(t *testing.T) {
+	c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
+	c.flatten()
+	c.m.cfg.Origin.Pinned, c.parent = true, nil
+	c.salvage(nil)
+	expect(t, "what is wrong", c.holds(0, 0, 1), "")
 }
