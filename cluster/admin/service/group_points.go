@@ -67,7 +67,7 @@ func (s Groups) recoveryPoints(ctx context.Context, g *api.Group) ([]api.GroupSn
 func markSuspect(st *Status, list []api.GroupSnapshot) {
 	damaged := map[uint64]bool{}
 	for i := range st.Cluster.Volumes {
-		if v := &st.Cluster.Volumes[i]; v.Scrub.Lost > 0 || (v.IsReplica() && v.Replication.Damaged) {
+		if v := &st.Cluster.Volumes[i]; v.HasLostData() || (v.IsReplica() && v.Replication.Damaged) {
 			damaged[uint64(v.ID)] = true
 		}
 	}

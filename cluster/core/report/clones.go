@@ -148,7 +148,7 @@ func faultOf(v *VolumeStatus) string {
 		return "is not served"
 	case v.Health == "suspended": // it still serves the blocks that its remaining disks can supply
 		return "is suspended"
-	case v.Scrub.Lost > 0 || v.Awaited != nil:
+	case v.HasLostData() || v.Awaited != nil:
 		return "has unreadable blocks"
 	}
 	return ""

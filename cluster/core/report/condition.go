@@ -17,7 +17,7 @@ func markConditions(volumes []VolumeStatus) {
 		case v.Health != "healthy" && v.Health != "degraded":
 			v.Condition = ""
 		case v.Condition == Unreachable:
-		case v.Scrub.Lost > 0 || v.lostMapBytes() > 0:
+		case v.HasLostData():
 			v.Condition = "damaged"
 		case v.Space != nil && v.Space.Full:
 			v.Condition = "full"

@@ -197,6 +197,9 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 	})
 }
 
+// HasLostData reports whether a scrub or a salvage has found unreadable blocks.
+func (v *VolumeStatus) HasLostData() bool { return v.Scrub.Lost > 0 || v.lostMapBytes() > 0 }
+
 // lostMapBytes returns the data whose location a salvage has lost.
 func (v *VolumeStatus) lostMapBytes() uint64 {
 	if v.Space == nil {
@@ -207,19 +210,22 @@ func (v *VolumeStatus) lostMapBytes() uint64 {
 
 // scrubProblem reports damage that scrubbing or a salvage found and could not repair.
 func (s *Status) scrubProblem(v *VolumeStatus) {
-	if (v.Scrub.Lost > 0 || v.lostMapBytes() > 0) && !v.IsReplica() { // see replicaScrubProblem
-		where, more := "the log names the blocks", ""
+	if v.HasLostData() && !v.IsReplica() { // see replicaScrubProblem
+		where, more, otherwise := "the log names the blocks", "", ""
 		if v.Space != nil && v.Scrub.Lost > 0 {
 			more = "; more is lost if that includes a part of its block map"
 		}
 		if v.Space != nil { // the log has offsets in the allocated space, which hosts cannot use
 			where = "to find it, read the whole volume on a host; snapshots may have lost it too; " +
 				"if writing it fails too, the block map is damaged and more is lost: restore to a new volume"
+			otherwise = "the whole volume can be read and this remains, only snapshots or unused blocks are " +
+				"affected. To replace the volume by a sound copy: " +
+				refusal.Command("volume", "clone", v.Address, "NAME", "--flatten")
 		}
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+
 			refusal.Command("volume", "scrub", v.Address),
 			"volume %s has lost up to %s of data: reading them fails until they are written again%s", v.Title(),
-			humanize.IBytes(v.Scrub.Lost*v.rowBytes()+v.lostMapBytes()), more)
+			humanize.IBytes(v.Scrub.Lost*v.rowBytes()+v.lostMapBytes()), more).OrIf(otherwise)
 	}
 }
 

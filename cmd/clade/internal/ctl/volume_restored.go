@@ -160,7 +160,7 @@ func (p *sidePlan) write(w io.Writer) {
 		}
 		if p.mapped {
 			line("The volume is thin or has had snapshots. Where its block map has changed in that time, older " +
-				"blocks and snapshots may be wrong or unreadable too. Copy its data to a new volume afterwards.")
+				"blocks and snapshots may be unreadable too. Afterwards, clade status counts the loss.")
 		}
 	case !b.Forked():
 		line("The whole volume will be rewound to the contents of %s, as after a power cut. All later writes are "+

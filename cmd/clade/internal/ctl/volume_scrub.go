@@ -61,7 +61,7 @@ Exit codes: 0 no block is lost, 1 the scrub is incomplete, 4 some blocks are los
 				warn(cmd, "the blocks that the clone inherits were not verified. To verify them: "+
 					refusal.Command("volume", "scrub", v.Origin.Address))
 			}
-			if v.Scrub.Lost > 0 {
+			if v.HasLostData() {
 				return refusal.Fail(refusal.Refused, "See: clade status", "some blocks are lost: they can be neither read nor rebuilt from the other disks")
 			}
 			if v.Scrub.Skipped > 0 {
