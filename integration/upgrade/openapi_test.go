@@ -30,7 +30,7 @@ func TestTheAPIStaysCompatible(t *testing.T) {
 	for check, rename := range map[string][2]string{
 		"api-path-removed-without-deprecation": {`"/v1/volumes/{name}"`, `"/v1/luns/{name}"`},
 		"api-removed-without-deprecation":      {`"patch":`, `"trace":`},
-		"response-required-property-removed":   {`"health"`, `"condition"`},
+		"response-required-property-removed":   {`"health"`, `"fitness"`},
 		"response-optional-property-removed":   {`"wear_percent"`, `"wear"`},
 		"request-parameter-removed":            {`"name":"dry_run"`, `"name":"preview"`},
 	} {
