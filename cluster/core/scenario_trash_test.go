@@ -5,6 +5,7 @@ import (
 	"strings"
 	"testing"
 
+	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/membership"
@@ -143,11 +144,16 @@ func TestTheTrashKeepsScheduledSnapshotsEvenOnFullDisks(t *testing.T) {
 		t.Errorf("it had the snapshots %v, and now has %v", names, now)
 	}
 	status := l.box(1).status()
-	alerts := status.Alerts()
-	if len(alerts) < 2 || status.Capacity.TrashBytes != status.Volumes[0].AllocatedBytes {
+	alerts := status.Alerts() // the full cluster and the full volume have one cause
+	if len(alerts) != 1 || status.Capacity.TrashBytes != status.Volumes[0].AllocatedBytes {
 		t.Errorf("alerts %+v, capacity %+v", alerts, status.Capacity)
 	}
-	for _, p := range alerts {
+	findings := slices.Concat(status.Problems, status.Notices)
+	capacity := slices.IndexFunc(findings, func(p report.Problem) bool { return p.Key == report.CapacityKey })
+	if capacity < 0 {
+		t.Fatalf("nothing says that the cluster is full: %+v", findings)
+	}
+	for _, p := range append(alerts, findings[capacity]) {
 		if !strings.HasPrefix(p.Do, "empty the trash") || !strings.Contains(p.Do, "delete --purge trash-1-v1") {
 			t.Errorf("%s: %s", p.What, p.Do)
 		}

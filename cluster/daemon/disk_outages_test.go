@@ -136,7 +136,7 @@ func TestAddingARemovedDiskWaitsUntilItIsClosed(t *testing.T) {
 
 	path, id := n.addDisk("removed", 0)
 	n.propose(&membership.DiskRemove{Disk: id})
-	n.until("the path is forgotten", func(s *report.LocalStatus) bool { return len(s.LocalDisks) == 1 })
+	n.until("the disk is closing", func(s *report.LocalStatus) bool { return localDisk(s, path).State != "open" })
 	again := disks.AddRequest{Path: path, Force: true}
 	ctx, cancel := context.WithCancel(t.Context())
 	time.AfterFunc(200*time.Millisecond, cancel)

@@ -114,6 +114,7 @@ var unfollowedAdvice = map[string][]string{
 		"backup verify"},
 	"TestRecoveryProcedures follows it in a lab":                 {"recover", "volume scrub"},
 	"TestDrillOfReplacingARoom follows it in a lab":              {"node retire"},
+	"TestDrillOfASalvageDuringUpkeep follows it":                 {"volume clone"},
 	"the problem needs a drive that corrupts data":               {"disk dismiss"},
 	"it needs a second machine with a host's NQN":                {"host add"},
 	"TestNVMeKeysAreReplacedAndRevoked follows it":               {"host revoke-key"},
