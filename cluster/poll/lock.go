@@ -2,6 +2,7 @@ package poll
 
 import (
 	"context"
+	"errors"
 	"os"
 )
 
@@ -18,8 +19,7 @@ func Lock(ctx context.Context, f *os.File, lock func(fd uintptr) error) error {
 		return err
 	case <-ctx.Done():
 		go func() { // the system call cannot be interrupted
-			<-locked
-			_ = f.Close()
+			_ = errors.Join(<-locked, f.Close()) // nobody waits for the result
 		}()
 		return context.Cause(ctx)
 	}

@@ -96,8 +96,9 @@ func TestFromOneMachineToThree(t *testing.T) {
 	does("volume domain e7.1 machine"+at, "now migrated apart")
 	s.until("apart and settled", func() string {
 		out := s.run(strings.Fields("status" + at))
-		// A busy machine may cause lease losses, whose notice persists.
-		strained := strings.Count(out, "times in the last ten minutes") + strings.Count(out, "alerts have no target")
+		// A busy machine may cause lease losses and disk stalls, whose notices persist.
+		strained := strings.Count(out, "times in the last ten minutes") + strings.Count(out, "within 24 hours") +
+			strings.Count(out, "alerts have no target")
 		if strings.Contains(out, "any one machine may stop now") && strings.Count(out, "note:") == strained {
 			return "apart and settled"
 		}

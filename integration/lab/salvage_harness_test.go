@@ -28,7 +28,7 @@ const (
 	salvageBlocks = 4096
 	salvageBytes  = salvageBlocks * raid.BlockBytes
 	// Nodes rely on a write after durableAfter, so the drives may only lose newer ones.
-	lostSeconds, durableAfter = 4 * time.Second, 6 * time.Second
+	lostWindow, durableAfter = 4 * time.Second, 6 * time.Second
 )
 
 // salvageDrill is a site whose drives ignore flushes, and what its volumes should contain.
@@ -200,7 +200,7 @@ func (d *salvageDrill) cut(c powerCut) {
 			defer client.Close()
 			for i := 0; i < writes && ctx.Err() == nil; i++ {
 				_ = v.send(ctx, client, blocks[i])
-				time.Sleep(lostSeconds / writes / 2)
+				time.Sleep(lostWindow / writes / 2)
 			}
 		})
 	}
@@ -210,7 +210,7 @@ func (d *salvageDrill) cut(c powerCut) {
 		context.AfterFunc(ctx, func() { _ = cmd.Process.Kill() })
 		running.Go(func() { d.t.Logf("%s: %v", line, cmd.Wait()) })
 	}
-	time.Sleep(lostSeconds - time.Since(began))
+	time.Sleep(lostWindow - time.Since(began))
 	must(d.t, d.l.Do(FaultPowerLoss, AllNodes))
 	window := time.Since(began)
 	cancel()

@@ -193,7 +193,7 @@ func TestDrillOfASalvageAtEachSite(t *testing.T) {
 	changeAll()
 	for _, command := range syncs {
 		cmd := prod.command("%s", command)
-		time.AfterFunc(lostSeconds/3, func() { _ = cmd.Run() })
+		time.AfterFunc(lostWindow/3, func() { _ = cmd.Run() })
 	}
 	dr.salvage(powerCut{nodes: threeNodes, share: 0.5})
 	checkCopies()
