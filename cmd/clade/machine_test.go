@@ -95,7 +95,7 @@ func TestFromOneMachineToThree(t *testing.T) {
 	does("drain rack9"+at, `there is no node "rack9"`, "[exit 4]")
 	does("volume domain e7.1 machine"+at, "now migrated apart")
 	s.until("apart and settled", func() string {
-		out := s.run(strings.Fields("status" + at))
+		out := strings.Join(strings.Fields(s.run(strings.Fields("status"+at))), " ")
 		// A busy machine may cause lease losses and disk stalls, whose notices persist.
 		strained := strings.Count(out, "times in the last ten minutes") + strings.Count(out, "within 24 hours") +
 			strings.Count(out, "alerts have no target")
