@@ -37,8 +37,8 @@ type Access struct {
 	// Shared says that the volume is meant for several hosts at the same time. It outlasts a
 	// detach, so that a fenced host can return. Feature level 17.
 	Shared bool `json:"shared,omitempty"`
-	// Unconfirmed says that the volume is shared only because an attach gave it a second host, which
-	// may have been a mistake. An attach that asks for sharing clears it. Feature level 17.
+	// Unconfirmed says that the volume is shared only because an attach gave it a second host,
+	// which may have been a mistake. An attach that asks for sharing clears it. Feature level 17.
 	Unconfirmed bool `json:"unconfirmed,omitempty"`
 	// Unused says that the only attached host has not opened the volume yet. From then on it counts
 	// as a user until it is detached: a host that is cut off, or rebooting, will write again.

@@ -15,7 +15,8 @@ func TestSanity(t *testing.T) {
 		t.Skip("builds csi-sanity, and takes minutes: -csi.long")
 	}
 	bin := t.TempDir()
-	install := exec.CommandContext(t.Context(), "go", "install", "github.com/kubernetes-csi/csi-test/v5/cmd/csi-sanity@v5.7.0")
+	install := exec.CommandContext(t.Context(), "go", "install",
+		"github.com/kubernetes-csi/csi-test/v5/cmd/csi-sanity@v5.7.0")
 	install.Env = append(os.Environ(), "GOBIN="+bin)
 	if out, err := install.CombinedOutput(); err != nil {
 		t.Fatalf("%v\n%s", err, out)

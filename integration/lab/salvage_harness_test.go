@@ -44,7 +44,8 @@ type salvageDrill struct {
 // modelImage is what a volume or a snapshot should contain.
 type modelImage struct {
 	want []byte
-	// doubtful blocks were written in the lost seconds, so they may hold anything until they are read.
+	// doubtful blocks were written in the lost seconds, so they may hold anything until they are
+	// read.
 	doubtful map[int]bool
 	keepsOld bool  // a power cut may make only doubtful blocks unreadable
 	lost     []int // the blocks that were unreadable at the last check
@@ -276,7 +277,8 @@ func (d *salvageDrill) status(volume string) *report.VolumeStatus {
 	return nil
 }
 
-// checkAll compares every byte of all volumes and their snapshots. Only a power cut may lose blocks.
+// checkAll compares every byte of all volumes and their snapshots. Only a power cut may lose
+// blocks.
 func (d *salvageDrill) checkAll(afterCut bool) {
 	d.t.Helper()
 	for _, v := range d.volumes {
@@ -353,8 +355,8 @@ func readAround(ctx context.Context, c *initiator.Client, data []byte, first int
 	return lost, nil
 }
 
-// checkCounted demands that status counts the unreadable blocks. Inherited ones count for the parent.
-// The count comes from a scrub, which needs all disks.
+// checkCounted demands that status counts the unreadable blocks. Inherited ones count for the
+// parent. The count comes from a scrub, which needs all disks.
 func (d *salvageDrill) checkCounted(v *modelVolume) {
 	d.t.Helper()
 	if len(v.lost) == 0 || len(d.status(v.name).Stale) > 0 {

@@ -56,7 +56,8 @@ func TestDrillOfASalvageDuringUpkeep(t *testing.T) {
 	}
 	d.salvage(powerCut{nodes: threeNodes[1:], share: 0.5,
 		written: []*modelVolume{thick, thin, copying, linking, first, plain, clone, flattened, independent},
-		commands: []string{thin.deletion("s3"), "volume defragment copying", "snapshot rollback rolled@s3 --yes --force",
+		commands: []string{thin.deletion("s3"), "volume defragment copying",
+			"snapshot rollback rolled@s3 --yes --force",
 			"snapshot create first new", "group snapshot pair new", "volume flatten flattened",
 			"snapshot create linking new"}})
 	if o := d.status("independent").Origin; o.State != report.OriginIndependent {

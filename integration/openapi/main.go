@@ -1,5 +1,6 @@
 // Command openapi generates a TypeScript client from the OpenAPI description with standard tools,
-// and runs client.mts against a cluster in this process. It needs Node.js 26, and downloads the tools.
+// and runs client.mts against a cluster in this process. It needs Node.js 26, and downloads the
+// tools.
 package main
 
 import (

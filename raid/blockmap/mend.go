@@ -165,7 +165,8 @@ func (m *Map) startMend() {
 		shared: map[uint64]bool{}, named: make([]uint64, m.cfg.Parts[len(m.cfg.Parts)-1]/64+1)}
 	if m.salvaged() {
 		h.mend.lostEnd = max(h.mend.lostEnd, m.cfg.Blocks)
-		// Below the level of seals, a salvage also pins the origin of a flatten that has long been complete.
+		// Below the level of seals, a salvage also pins the origin of a flatten that has long been
+		// complete.
 		unfinished := m.cfg.Origin.Pinned && (m.cfg.Seals || h.clone.dependent())
 		if unfinished || h.clone.cancelled() {
 			m.Clone.abandonFlatten()

@@ -542,7 +542,8 @@ func TestCombinedWritesCarryChecksums(t *testing.T) {
 	}
 }
 
-// Below the level of seals, the cluster pins the origin of every salvaged clone, even if it is gone.
+// Below the level of seals, the cluster pins the origin of every salvaged clone, even if it is
+// gone.
 func TestAMendDuringAnUpgradeKeepsACompleteFlatten(t *testing.T) {
 	c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
 	c.flatten()

@@ -56,6 +56,11 @@ type Config struct {
 	// the disk is connected. nil: all disks are equally near.
 	Distance func(raid.DiskID) Distance
 
+	Contents Contents
+}
+
+// Contents is what only the layers above an owner know about requests and blocks.
+type Contents struct {
 	// Written returns the bytes of the volume that a write changes, by its header; 0 bytes:
 	// unknown. nil: always unknown.
 	Written func(*raid.ReqHeader) (off uint64, bytes int)

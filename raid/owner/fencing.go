@@ -597,8 +597,8 @@ func (o *Owner) activate(before raid.DiskSet) {
 	o.lists.first(o.v, f)
 	for _, x := range o.disks {
 		x.clearDamage = x.inW && o.forced
-		if !x.inW && before.Has(x.id) && o.cfg.Written != nil {
-			x.trackLeftOut(o.v, o.fence.choice, kept, o.cfg.Written, &o.shards)
+		if !x.inW && before.Has(x.id) && o.cfg.Contents.Written != nil {
+			x.trackLeftOut(o.v, o.fence.choice, kept, o.cfg.Contents.Written, &o.shards)
 		}
 		if x.link.up {
 			o.openStream(x)

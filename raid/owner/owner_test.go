@@ -141,7 +141,8 @@ func (h *history) takeover() {
 	h.set(v)
 	w := &world{links: map[DiskID]*link{}}
 	w.o = New(Config{Node: v.Owner, Strict: h.strict, Seed: h.rng.Uint64(), CacheBytes: 1 << 18, AheadAfter: 4096,
-		ResyncWindow: 2, HistKept: 2, AckTimeoutNs: second, ScrubNs: 2 * second, Written: written}, v, h.now)
+		ResyncWindow: 2, HistKept: 2, AckTimeoutNs: second, ScrubNs: 2 * second,
+		Contents: Contents{Written: written}}, v, h.now)
 	if h.rosters {
 		w.o.KeepInSyncLists(h.now)
 		w.o.DateInSyncLists()

@@ -288,13 +288,14 @@ func (o *Owner) repairParity(c *fillJob) {
 	if consistent {
 		delete(p.regions, c.key.Region)
 		p.lost += lost
-		// These rows have no parity left to protect, so the mend of a map may write their other blocks.
+		// These rows have no parity left to protect, so the mend of a map may write their other
+		// blocks.
 		o.scrub.unreadable.add(c.key, lostRows, o.now-confirmLossNs)
 	}
 }
 
 // provenParities returns the parities that yield the only missing data block of a row, if that
-// proves to be a version of the block: see Config.Recognizes. The scrub that follows stores it.
+// proves to be a version of the block: see Contents.Recognizes. The scrub that follows stores it.
 func (o *Owner) provenParities(c *fillJob, no uint32) (proven raid.Roles) {
 	k, read := o.code.K, make([][]byte, len(c.got))
 	for role, blocks := range c.got {
@@ -303,7 +304,8 @@ func (o *Owner) provenParities(c *fillJob, no uint32) (proven raid.Roles) {
 		}
 	}
 	missing := slices.IndexFunc(read[:k], isNil)
-	if o.cfg.Recognizes == nil || slices.ContainsFunc(read[missing+1:k], isNil) {
+	recognizes := o.cfg.Contents.Recognizes
+	if recognizes == nil || slices.ContainsFunc(read[missing+1:k], isNil) {
 		return 0
 	}
 	block := o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: no}, missing) / raid.BlockBytes
@@ -315,7 +317,7 @@ func (o *Owner) provenParities(c *fillJob, no uint32) (proven raid.Roles) {
 			continue
 		}
 		o.code.Rebuild(row, raid.Roles(0).With(missing))
-		if bytes.Equal(row[missing], version) || (version == nil && o.cfg.Recognizes(o.v.ID, block, row[missing])) {
+		if bytes.Equal(row[missing], version) || (version == nil && recognizes(o.v.ID, block, row[missing])) {
 			version, proven = row[missing], proven.With(role)
 		}
 	}

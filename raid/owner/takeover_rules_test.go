@@ -494,7 +494,7 @@ func TestAnActivationStartsTheKeptDisksAndTracksTheOthers(t *testing.T) {
 		c.silence(3)
 		o := c.candidate()
 		if tracks {
-			o.cfg.Written = func(*raid.ReqHeader) (uint64, int) { return 0, raid.BlockBytes }
+			o.cfg.Contents.Written = func(*raid.ReqHeader) (uint64, int) { return 0, raid.BlockBytes }
 		}
 		_, fx := c.answer(o, 0, 1, 2)
 		v, err := c.v.Apply(fx.Proposals[0])

@@ -93,7 +93,8 @@ func anIdleVolumeWaitsForItsCopyToo(t testing.TB) {
 	tr.awaitSalvage().mustRead(0, 10)
 }
 
-// The drives lose more than they are assumed to. The volume was idle, so B and C can replace the copy.
+// The drives lose more than they are assumed to. The volume was idle, so B and C can replace the
+// copy.
 func theOtherShardsOutliveALostCopy(t testing.TB) {
 	tr, w := migrateA(t)
 	w = tr.salvageFrom(w, tr.images())

@@ -212,7 +212,7 @@ func aLostRowIsWritableRightAfterASalvage(t testing.TB) {
 // recognize makes some values of a block prove themselves, as the blocks of a block map do.
 func (tr *trace) recognize(block uint64, values ...byte) {
 	tr.configure = func(c *Config) {
-		c.Recognizes = func(_ VolumeID, at uint64, data []byte) bool {
+		c.Contents.Recognizes = func(_ VolumeID, at uint64, data []byte) bool {
 			return at == block && slices.Contains(values, data[0])
 		}
 	}

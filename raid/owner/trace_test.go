@@ -113,7 +113,7 @@ func (tr *trace) takeover() *tracedOwner {
 	tr.set(v)
 	w := &tracedOwner{tr: tr, seen: len(tr.versions), wires: map[DiskID]*wire{}, done: map[uint64]Completion{}}
 	cfg := Config{Node: v.Owner, Seed: uint64(v.Epoch), CacheBytes: 1 << 18, Scheduler: tr.scheduler, Strict: tr.strict,
-		ScrubNs: tr.scrubNs, Scrub: tr.scrub, Written: written, Distance: tr.distance}
+		ScrubNs: tr.scrubNs, Scrub: tr.scrub, Contents: Contents{Written: written}, Distance: tr.distance}
 	if n := len(tr.owners); tr.memory && n > 0 {
 		cfg.Missed = tr.owners[n-1].o.Missed()
 	}

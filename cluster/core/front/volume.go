@@ -166,9 +166,8 @@ func (v *Volume) CalmNs(nowNs int64) int64 {
 func (fr *Front) Take(v *Volume, cfg owner.Config) {
 	v.Wake()
 	fr.Schedule.noteTakeover()
-	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Written = fr.cfg.Node, v.Conf.Strict, &fr.blocks,
-		writtenBy
-	cfg.Scheduler, cfg.Recognizes = &fr.scheduler, blockmap.Recognizes
+	cfg.Node, cfg.Strict, cfg.Blocks, cfg.Scheduler = fr.cfg.Node, v.Conf.Strict, &fr.blocks, &fr.scheduler
+	cfg.Contents = owner.Contents{Written: writtenBy, Recognizes: blockmap.Recognizes}
 	v.strict = cfg.Strict
 	v.handoff.freeNs = v.FreeNs
 	v.handoff.overNs = 0 // otherwise it could forward a write, and then execute a newer one (A.4.9)

@@ -84,7 +84,8 @@ func (s *Status) addHosts(state *membership.State) {
 }
 
 // sharingNotices reports volumes that several hosts use although nobody has asked for sharing. Idle
-// hosts may be attached without --shared, and two that then mount an ordinary file system destroy it.
+// hosts may be attached without --shared, and two that then mount an ordinary file system destroy
+// it.
 func (w *View) sharingNotices(out *Status) {
 	for i := range out.Volumes {
 		v := &out.Volumes[i]

@@ -38,7 +38,8 @@ func (h Host) id(root string) uuid.UUID {
 	return renewIfCloned(root, id)
 }
 
-// nameBasedID returns a UUID of version 5. Reservations name hosts by their IDs, so it must never change.
+// nameBasedID returns a UUID of version 5. Reservations name hosts by their IDs, so it must never
+// change.
 func nameBasedID(space uuid.UUID, name string) uuid.UUID {
 	sum := sha1.Sum(append(space[:], name...))
 	sum[6], sum[8] = sum[6]&0x0f|0x50, sum[8]&0x3f|0x80 // the version and the variant

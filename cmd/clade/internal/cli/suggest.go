@@ -108,7 +108,8 @@ func UnknownFlag(cmd *cobra.Command, err error) error {
 	return e
 }
 
-// expected says what a flag accepts. For a number that is too large, pflag says only that it must be an integer.
+// expected says what a flag accepts. For a number that is too large, pflag says only that it must
+// be an integer.
 func expected(bad *pflag.InvalidValueError) string {
 	number, whole := new(big.Int).SetString(bad.GetValue(), 0)
 	switch kind := bad.GetFlag().Value.Type(); {
