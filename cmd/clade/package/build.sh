@@ -9,7 +9,7 @@ clients=() # systems that have no nodes: the program talks to some there, and to
 here=$(cd "$(dirname "$0")" && pwd)
 cd "$here/../../.."
 GO=${GO:-go}
-nfpm() { GOFLAGS=-mod=mod $GO run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.2 "$@"; }
+nfpm() { GOFLAGS=-mod=mod $GO run github.com/goreleaser/nfpm/v2/cmd/nfpm@v2.49.1 "$@"; }
 
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
