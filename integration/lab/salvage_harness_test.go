@@ -217,7 +217,7 @@ func (d *salvageDrill) cut(c powerCut) {
 	cancel()
 	running.Wait()
 	if window > durableAfter {
-		d.t.Skipf("this machine is too busy: the drives would lose the writes of %s", window)
+		need.Missing(d.t, fmt.Sprintf("a less busy machine: the drives would lose the writes of %s", window))
 	}
 	pages, err := d.l.LoseCaches(c.share, d.rnd, c.nodes...)
 	must(d.t, err)

@@ -162,7 +162,7 @@ func TestDrillOfASalvageAtEachSite(t *testing.T) {
 	}
 	checkCopies := func() {
 		if len(prod.volumes) < len(all) {
-			t.Skip("a volume has lost its whole block map, so it cannot be copied")
+			t.Fatal("a volume has lost its whole block map, so it cannot be copied")
 		}
 		for _, command := range slices.Concat(syncs, backups) {
 			prod.run("%s", command)
