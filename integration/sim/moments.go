@@ -245,8 +245,9 @@ func (w *world) settleMap(mv *membership.Volume) {
 		}
 	}
 	for b := range uint64(63) {
-		for s := range slices.Chunk(f.image[mv.Pool.Home+1+b], 128) {
-			if le.Uint32(s) == 0 {
+		table := f.image[mv.Pool.Home+1+b]
+		for s := range slices.Chunk(table, 128) {
+			if isSpareHead := slices.Equal(table[:8], head[:8]); isSpareHead || le.Uint32(s) == 0 {
 				continue
 			}
 			found, deleted := f.tree(le.Uint64(s[8:])), le.Uint32(s[56:])&4 != 0

@@ -9,6 +9,7 @@ import (
 
 	"github.com/klauspost/reedsolomon"
 
+	"clade/cluster/core/wire"
 	"clade/membership"
 	"clade/raid"
 )
@@ -162,6 +163,12 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 	}
 	if out.tableLost {
 		clear(out.snapshots)
+	}
+	if reportsTornTable := head[3338] == 1; reportsTornTable && f.w.history.cut {
+		f.w.count.hit("salvage drops a torn block of snapshots")
+		for _, x := range h.moments.all {
+			x.doomed = x.doomed || out.snapshots[(&wire.Snapshot{ID: x.id}).RawID()] == nil
+		}
 	}
 	for block, a := range f.allocations {
 		switch {

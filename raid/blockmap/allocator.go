@@ -42,6 +42,16 @@ func (a *allocator) forgetFound() { a.found, a.taken, a.reserved = a.found[:0], 
 // free returns how many blocks are free.
 func (a *allocator) free() int64 { return a.space.pool - a.head.taken }
 
+// recount sets head.taken from the bitmaps, and reports whether they have been read. The blocks of
+// an unreadable page count as allocated.
+func (a *allocator) recount() bool {
+	if !a.counter.countAll() {
+		return false
+	}
+	a.head.taken = a.space.pool - a.space.index.free
+	return true
+}
+
 // take returns one of the free blocks that find has found, and marks it as used.
 func (a *allocator) take(use blockUse) uint64 {
 	r := a.space

@@ -74,6 +74,7 @@ func (m *Map) commit(o *op) {
 	b := m.cache.put(m.cfg.Home, nil)
 	m.head.encode(b.data, &m.cfg)
 	c.touch(b)
+	m.updateSpare()
 	o.fresh = append(o.fresh, m.alloc.allocated()...)
 	m.alloc.forgetFound()
 	if !m.combine(o) {

@@ -13,7 +13,15 @@ func (r *run) committed() (h head, table []Snapshot) {
 		}
 		return zeroBlock[:]
 	}
-	for i := range uint64(tableBlocks) {
+	h, blocks := r.committedHead(), uint64(tableBlocks)
+	if spare := get(r.cfg.sparePlace()); isHead(spare) {
+		want, essential := make([]byte, len(spare)), h.withoutCounters()
+		if essential.encode(want, &r.cfg); !slices.Equal(spare[:atChecksum], want[:atChecksum]) {
+			panic("the spare head is outdated")
+		}
+		blocks--
+	}
+	for i := range blocks {
 		for n := range perTable {
 			var s Snapshot
 			if s.decode(get(r.cfg.Home + 1 + i)[n*snapshotBytes:]); s.Gen != 0 {
@@ -21,7 +29,7 @@ func (r *run) committed() (h head, table []Snapshot) {
 			}
 		}
 	}
-	return r.committedHead(), table
+	return h, table
 }
 
 func (r *run) committedHead() (h head) {

@@ -47,7 +47,7 @@ func (f checksumField) set(volume raid.VolumeID, place uint64, data []byte) (val
 func (m *Map) setChecksum(place uint64, data []byte) {
 	field := treeChecksum
 	switch home := m.cfg.Home; {
-	case place == home:
+	case place == home, place == m.cfg.sparePlace() && isHead(data):
 		field = headChecksum
 	case m.head.mend.sealedFrom == 0:
 		return

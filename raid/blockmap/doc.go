@@ -167,8 +167,8 @@
 // copies. sets.go holds writes for a group snapshot, which package cluster/core/groups explains.
 // link.go stores the state of package cluster/core/replication. zeros.go decides when a block is
 // unmapped, and readonly.go checks reads after a violated invariant. A salvage is the one event
-// that breaks V1: seal.go, checksum.go and durable.go prepare for it, and mend.go and freeze.go
-// follow it.
+// that breaks V1: seal.go, checksum.go, sparehead.go and durable.go prepare for it, and mend.go and
+// freeze.go follow it.
 //
 // Map leaves three jobs to other types: loader.go reads the map's own blocks, allocator.go
 // allocates and releases blocks, and placement.go chooses where the blocks of a write go.

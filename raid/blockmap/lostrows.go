@@ -44,11 +44,21 @@ func (k *Keeper) ZeroUnused(token uint64, list *LostRows) {
 		list.Zeroed = true
 		m.change.begin()
 		for _, place := range blocks {
-			m.change.write(place*raid.BlockBytes, zeroBlock[:])
+			m.writeZeros(place)
 		}
 		k.settle(Result{Token: token}, nil)
 		return true
 	})
+}
+
+// writeZeros adds an unused block to the change. If the map has a spare head, the commit puts that
+// back in its place.
+func (m *Map) writeZeros(place uint64) {
+	if place == m.cfg.sparePlace() {
+		m.change.touch(m.cache.put(place, nil))
+	} else {
+		m.change.write(place*raid.BlockBytes, zeroBlock[:])
+	}
 }
 
 // mayBeInUse reports whether a block's contents may matter. It sets m.loader.lack if a bitmap block

@@ -249,7 +249,9 @@ func (m *Map) loadHead() bool {
 	b := m.loader.block(m.cfg.Home)
 	if b == nil {
 		m.loader.headLost = m.loader.headLost || m.loader.unreadable()
-		return false
+		if b = m.loadSpare(); b == nil {
+			return false
+		}
 	}
 	tooLarge := m.cfg.contains(sealBit - 1) // from 2 PiB on, a place could not be told from a seal
 	if m.loader.headLost = tooLarge || m.head.decode(b.data, &m.cfg) != nil; m.loader.headLost {

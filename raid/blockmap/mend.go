@@ -9,12 +9,15 @@ import (
 // After a salvage (docs/dev/power-cuts.md), each block of the volume may be from any moment of the
 // lost seconds, or unreadable. The map is then mended before its first request:
 //
-//   - Snapshots that are newer than the head are dropped (MEND_TABLE).
+//   - An unreadable head is replaced by its spare: see sparehead.go.
+//   - Snapshots that are newer than the head are dropped (MEND_TABLE), and so are those in an
+//     unreadable block of the table. The others stay, and new ones can be taken: see mend_table.go.
 //   - An entry that names a tree block which was never stored returns to the entry of which that
 //     block was a copy (MEND_TREE). If that is not certain, or the block is unreadable, the entry
 //     is marked as lost (MEND_UNKNOWN). Reading below it fails until hosts write there again.
 //   - Every block that a tree names is marked as allocated (MEND_BITMAP), also the home blocks
-//     that the live tree names by having no entry (MEND_HOME).
+//     that the live tree names by having no entry (MEND_HOME). The allocated blocks are then
+//     counted (MEND_TAKEN).
 //   - A block may have been freed and allocated again, so that the live tree names it twice. A
 //     second walk marks those data entries as lost (MEND_TWICE).
 //   - A flatten that has not been reported as complete starts again (MEND_FLATTEN).
@@ -38,10 +41,12 @@ type mendHead struct {
 	forgotten  uint32 // a tree of up to this generation may have been freed in the last seconds
 	retired    retiredHead
 
-	lost     uint64 // logical blocks of the live tree that are lost
+	lost     uint64 // logical blocks that are lost in the live tree, or in the base tree below it
 	lostEnd  uint64 // an inner entry that is lost covers only the logical blocks below this
 	everLost bool   // so snapshots may have lost blocks too
 	recounts bool   // the live tree has been replaced, and has yet to be walked
+
+	lostSnapshots bool // a block of the table was unreadable, and no operator has acknowledged that
 }
 
 func (h *mendHead) encode(b []byte) {
@@ -49,7 +54,7 @@ func (h *mendHead) encode(b []byte) {
 	le.PutUint32(b[atMended:], h.salvages)
 	le.PutUint32(b[atSealedFrom:], h.sealedFrom)
 	le.PutUint64(b[atLost:], h.lost)
-	b[atLost+8], b[atLost+9] = byteOf(h.everLost), byteOf(h.recounts)
+	b[atLost+8], b[atLost+9], b[atLost+10] = byteOf(h.everLost), byteOf(h.recounts), byteOf(h.lostSnapshots)
 	le.PutUint64(b[atLost+16:], h.lostEnd)
 	le.PutUint32(b[atFrozen:], h.frozen)
 	le.PutUint32(b[atLost+28:], h.forgotten)
@@ -66,6 +71,7 @@ func (h *mendHead) decode(b []byte) {
 		lostEnd: le.Uint64(b[atLost+16:]), frozen: le.Uint32(b[atFrozen:]), forgotten: le.Uint32(b[atLost+28:]),
 		retired: retiredHead{pages: pageRange{le.Uint32(b[atLost+32:]), le.Uint32(b[atLost+36:])},
 			lists: le.Uint32(b[atLost+24:]), lastList: le.Uint64(b[atLost+40:])}}
+	h.lostSnapshots = b[atLost+10] == 1
 }
 
 // setLiveTree makes another tree the live one. A mend then counts its lost blocks, and looks for
@@ -125,11 +131,11 @@ func (m *Map) mend() {
 	}
 	w := &m.Snapshots.mender
 	m.loader.lack = 0
-	if !w.started && !m.Snapshots.loadTable() && !m.loader.unreadable() {
-		return
-	}
 	m.change.begin()
 	if !w.started {
+		if !m.Snapshots.mendTable() {
+			return
+		}
 		m.startMend()
 	}
 	for n := 0; len(w.pending) > 0 && n < mendEntriesMax && len(m.change.blocks) < mendChangedMax; n++ {
@@ -141,7 +147,7 @@ func (m *Map) mend() {
 				shared: w.shared, pending: m.liveRoots()}
 		}
 	}
-	if len(w.pending) == 0 {
+	if len(w.pending) == 0 && (!m.salvaged() || m.alloc.recount()) {
 		m.endMend()
 	} else if len(m.change.blocks) == 0 {
 		return
@@ -161,8 +167,8 @@ func (m *Map) liveRoots() []mendItem {
 func (m *Map) startMend() {
 	k, h := &m.Snapshots, &m.head
 	w := &k.mender
-	*w = mender{started: true, visited: map[treePosition]bool{}, unreadable: map[uint64]bool{},
-		shared: map[uint64]bool{}, named: make([]uint64, m.cfg.Parts[len(m.cfg.Parts)-1]/64+1)}
+	*w = mender{started: true, visited: map[treePosition]bool{}, shared: map[uint64]bool{},
+		named: make([]uint64, m.cfg.Parts[len(m.cfg.Parts)-1]/64+1)}
 	if m.salvaged() {
 		h.mend.lostEnd = max(h.mend.lostEnd, m.cfg.Blocks)
 		// Below the level of seals, a salvage also pins the origin of a flatten that has long been
@@ -323,6 +329,9 @@ func (w *mender) load(l *loader, place uint64) (b *block, ok bool) {
 	}
 	l.lack = 0
 	if b = l.block(place); b == nil && l.unreadable() {
+		if w.unreadable == nil {
+			w.unreadable = map[uint64]bool{}
+		}
 		w.unreadable[place] = true
 	}
 	return b, b != nil || w.unreadable[place]
@@ -346,12 +355,13 @@ func (m *Map) belongs(b *block, x treePosition) bool {
 }
 
 // replacesUnreadable reports whether an entry that names an unreadable tree block is marked as
-// lost, so that hosts can write below it (MEND_LEAF). Earlier releases would take such an entry for
-// zeros. A copy keeps the block, whose lost row is what makes a replica ask for the data again.
+// lost, so that hosts can write below it (MEND_LEAF), also in a base tree (MEND_BASE). Earlier
+// releases would take such an entry for zeros. A copy keeps the block, whose lost row is what makes
+// a replica ask for the data again.
 func (m *Map) replacesUnreadable(item *mendItem) bool {
 	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
 	writable := item.depth == 0 || !m.space.stuck[item.above]
-	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && writable && !isCopy && !item.base
+	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && writable && !isCopy
 }
 
 // replaceEntry stores another entry, which the next visit examines. It returns false if the block

@@ -147,15 +147,20 @@ func (k *Keeper) loadTable() bool {
 			return true
 		}
 		k.m.loader.load(k.m.cfg.Home+1, used, func(i uint64, b []byte) {
-			for n := range uint64(perTable) {
-				table[i*perTable+n].decode(b[n*snapshotBytes:])
-			}
+			decodeTable(table[i*perTable:], b)
 			if i == used-1 {
 				k.table, k.index = table, nil
 			}
 		}, nil)
 	}
 	return k.table != nil
+}
+
+// decodeTable stores the snapshots of a table block at the beginning of table.
+func decodeTable(table []Snapshot, b []byte) {
+	for n := range perTable {
+		table[n].decode(b[n*snapshotBytes:])
+	}
 }
 
 // slot returns the table index of a snapshot, or of a free slot if gen is 0; -1: there is none.
@@ -513,6 +518,8 @@ type Space struct {
 	Unreadable uint64 // logical blocks of the live volume whose location is lost; all without the head
 	Headless   bool   // the head or the snapshot table is unreadable
 
+	LostSnapshots bool // a mend has dropped a part of the table: see Keeper.AcknowledgeLoss
+
 	// Borrowed says that the pool may have grown for work that leaves no data behind: for
 	// defragmenting, or for a copy or flatten that was discarded.
 	Borrowed bool
@@ -523,6 +530,7 @@ func (m *Map) Space() Space {
 	s := Space{Known: m.known, Pool: uint64(m.space.pool), Free: uint64(max(m.alloc.free(), 0)),
 		Full: m.full, Lost: m.head.missed, Unreadable: m.head.mend.lost, Borrowed: m.head.sweep.Borrowed}
 	s.Headless = m.loader.headLost || m.loader.lost[m.cfg.Home+1]
+	s.LostSnapshots = m.head.mend.lostSnapshots
 	if m.loader.headLost {
 		s.Unreadable = m.cfg.Blocks
 	}

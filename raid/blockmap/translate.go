@@ -65,9 +65,7 @@ func (m *Map) write(o *op) bool {
 	changes := false
 	for i := range m.change.items {
 		x := &m.change.items[i]
-		if x.baseLeaf != nil && x.leaves {
-			m.Clone.unlink(x.baseLeaf, x.l)
-		}
+		m.supersede(x)
 		switch {
 		case x.mine && !x.zeros:
 			m.cfg.Guard.Require(m.space.allocatable(x.place), "data never overwrites a fixed block of the map")
@@ -106,6 +104,16 @@ func (m *Map) write(o *op) bool {
 	m.fill(o)
 	m.commit(o)
 	return true
+}
+
+// supersede forgets the base block, or the lost block, that a write replaces.
+func (m *Map) supersede(x *item) {
+	if x.baseLeaf != nil && x.leaves {
+		m.Clone.unlink(x.baseLeaf, x.l)
+	}
+	if x.lost && m.head.mend.lost > 0 {
+		m.head.mend.lost--
+	}
 }
 
 // resolve returns where a tree has the data of l, and the path to its entry. ok is false if a map

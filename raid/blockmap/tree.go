@@ -148,9 +148,6 @@ func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
 		above, slot = m.cache.get(place), m.shape.index(d, l)
 		ptr = above.entry(slot)
 	}
-	if ptr.lost() && m.head.mend.lost > 0 {
-		m.head.mend.lost--
-	}
 	m.store(above, slot, e)
 }
 
