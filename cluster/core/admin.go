@@ -391,7 +391,7 @@ func (n *Node) askOwner(r wire.AdminRequest) {
 			}
 			n.takeFront()
 		case r.Kind == "scrub":
-			v.Owner.Scrub(n.now)
+			v.Scrub()
 			n.adminEnd(r, wire.AdminReply{Volume: r.Vol})
 		default:
 			n.front.Control(v.Volume, r)

@@ -69,7 +69,7 @@ func flattenConditions(v *volume, s *membership.State, works raid.DiskSet,
 			return true
 		}
 		degraded := len(a.Whole()) < len(d.Members) || !a.Whole().SubsetOf(works)
-		unreadable := r.Scrub.Lost > 0 || r.Awaited.Blocks > 0
+		unreadable := r.Scrub.Lost > 0 || r.Awaited.Blocks > 0 || (r.Pool != nil && r.Pool.LostBytes > 0)
 		badOrigin := r.Pool != nil && r.Pool.Clone != nil && (r.Pool.Clone.Missing || r.Pool.Clone.Unreadable)
 		return degraded || unreadable || badOrigin
 	}

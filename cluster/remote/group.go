@@ -38,7 +38,7 @@ func (s *Service) group(ctx context.Context, st *membership.State, status *repor
 	for _, vol := range g.volumes {
 		v := status.Volume(vol)
 		g.Members = append(g.Members, replication.Member{Name: st.Volume(vol).Name, Owner: s.local.owner(ctx, vol),
-			Damaged: v != nil && v.Scrub.Lost > 0,
+			Damaged: v != nil && v.HasLostData(),
 			Remove:  func() error { return g.remove(ctx, vol) },
 			Grow:    func(bytes uint64) error { return s.local.grow(ctx, vol, bytes) }})
 	}

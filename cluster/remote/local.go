@@ -198,5 +198,5 @@ func (l *localCluster) awaitRole(ctx context.Context, vol raid.VolumeID, role st
 
 func (l *localCluster) scrubFoundLoss(ctx context.Context, vol raid.VolumeID) bool {
 	v := l.volumeStatus(ctx, vol)
-	return v != nil && v.Scrub.Lost > 0
+	return v != nil && v.HasLostData()
 }

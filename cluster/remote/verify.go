@@ -263,7 +263,7 @@ func (s *Service) checkReadable(ctx context.Context, row *membership.Link) error
 func (p *session) checkScrubbed(st *membership.State) {
 	links := st.Replication.Index()
 	for _, v := range p.s.status.Load().Volumes {
-		row, found := links.ByVolume[v.ID], raid.ScrubStatus{Lost: v.Scrub.Lost, Asked: v.Scrub.Asked}
+		row, found := links.ByVolume[v.ID], raid.ScrubStatus{Lost: v.LostRows(), Asked: v.Scrub.Asked}
 		if found.Lost == 0 || !v.IsReplica() || !p.running(st, row) {
 			continue
 		}

@@ -39,6 +39,10 @@ type salvageDrill struct {
 	volumes []*modelVolume
 	slots   uint8  // in use
 	dir     string // for backups
+
+	// rewritesSpare says that the last cut may have torn a map's spare head too. Hosts' writes
+	// alone do not change that block.
+	rewritesSpare bool
 }
 
 // modelImage is what a volume or a snapshot should contain.
@@ -186,6 +190,7 @@ func (d *salvageDrill) cut(c powerCut) {
 	defer cancel()
 	var running sync.WaitGroup
 	began := time.Now()
+	d.rewritesSpare = len(c.commands) > 0 || len(c.written) == 0
 	var images errgroup.Group
 	for _, node := range c.nodes {
 		images.Go(func() error { return d.l.IgnoreFlushes(node) })
@@ -286,7 +291,8 @@ func (d *salvageDrill) checkAll(afterCut bool) {
 		d.check(v.name, v.slot, &v.modelImage, afterCut)
 		for _, name := range slices.Sorted(maps.Keys(v.snapshots)) {
 			if out, err := d.command("snapshot export %s@%s --slot 99", v.name, name).CombinedOutput(); err != nil {
-				if d.t.Logf("%s@%s: %s", v.name, name, out); !afterCut || !d.status(v.name).HasLostData() {
+				d.t.Logf("%s@%s: %s", v.name, name, out)
+				if s := d.status(v.name); !afterCut || (!s.HasLostData() && !s.Space.LostSnapshots) {
 					d.t.Errorf("%s@%s is lost, and status does not tell why", v.name, name)
 				}
 				delete(v.snapshots, name)
@@ -383,7 +389,7 @@ func (d *salvageDrill) checkCounted(v *modelVolume) {
 // rewriteLost is what an operator does who restores the damaged files.
 func (d *salvageDrill) rewriteLost() {
 	d.volumes = slices.DeleteFunc(d.volumes, func(v *modelVolume) bool {
-		v.gone = len(v.lost) >= salvageBlocks || (v.parent != nil && v.parent.gone)
+		v.gone = (d.rewritesSpare && len(v.lost) >= salvageBlocks) || (v.parent != nil && v.parent.gone)
 		return v.gone
 	})
 	for _, v := range d.volumes {

@@ -31,6 +31,15 @@ func (v *Volume) SpaceReport() *wire.PoolReport {
 		Parts: len(v.Conf.Pool.Parts), LostBytes: r.Unreadable * raid.BlockBytes}
 }
 
+// Scrub starts a pass for an operator. That also acknowledges the loss of snapshots, which no pass
+// can find.
+func (v *Volume) Scrub() {
+	v.Owner.Scrub(v.node.now)
+	if v.Map != nil && v.Map.Blocks.Space().LostSnapshots {
+		v.Map.Ask((*blockmap.Keeper).AcknowledgeLoss, func(blockmap.Result) {}) // a failure leaves the problem
+	}
+}
+
 func (r *rowRepair) idle() bool { return len(r.list.Rows) == 0 && !r.list.Zeroed }
 
 // step passes the owner's findings to the map, and then has the remaining lost rows counted.

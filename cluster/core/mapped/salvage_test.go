@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"encoding/binary"
 	"testing"
 
 	"clade/cluster/core/wire"
@@ -133,4 +134,21 @@ func TestACancelledFlattenKeepsItsCopiesAfterTheSalvageOfTheParent(t *testing.T)
 		_, err := clone.ask(cancel)
 		expect(t, "another cancellation is refused", err != nil, salvaged)
 	}
+}
+
+func TestLostSnapshotsAreReportedUntilAnOperatorScrubs(t *testing.T) {
+	v := newVolume(t)
+	v.write(0, 1, 1)
+	v.unreadable = binary.LittleEndian.AppendUint64(nil, uint64(v.take("old", 0).Gen)) // its block of the table
+	v.salvage()
+	v.take("new", 0)
+	v.Owner.Scrub(v.nowNs) // as after every salvage
+	v.run(3 * second)
+	v.restart()
+	v.run(second)
+	expect(t, "snapshots", v.SpaceReport().Snapshots, 1)
+	expect(t, "reported", v.SpaceReport().LostSnapshots, true)
+	v.Scrub()
+	v.run(second)
+	expect(t, "reported after the scrub", v.SpaceReport().LostSnapshots, false)
 }

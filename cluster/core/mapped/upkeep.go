@@ -286,7 +286,8 @@ func (v *Volume) report() *wire.PoolReport {
 	out.Clone, out.Sweep = m.Origin.report(), v.sweepReport()
 	out.Short = m.Short() && m.reclaim.wroteNs != 0 && v.node.now-m.reclaim.wroteNs < writingNs
 	out.Replication, out.Promoted = replication.ReportOf(&u.have), u.have.Link.PromotedMs != 0
-	out.ScheduleError, out.LostBytes = v.scheduleError(), r.Unreadable*raid.BlockBytes
+	out.ScheduleError = v.scheduleError()
+	out.LostBytes, out.LostSnapshots = r.Unreadable*raid.BlockBytes, r.LostSnapshots
 	reportHoldings(v, out)
 	for i := range u.have.Snapshots {
 		s := &u.have.Snapshots[i]

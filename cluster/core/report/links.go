@@ -48,8 +48,8 @@ func (w *View) addReplication(out *Status) {
 			}
 		}
 		v.Replication = l.status(w.WallMs)
-		if v.IsReplica() && v.Scrub.Lost > 0 {
-			replicaScrubProblem(out, v, !v.Replication.Damaged && l.news.CheckedLost == v.Scrub.Lost)
+		if v.IsReplica() && v.HasLostData() {
+			replicaScrubProblem(out, v, !v.Replication.Damaged && l.news.CheckedLost == v.LostRows())
 		}
 		if l.peer == nil {
 			continue

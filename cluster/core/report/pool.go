@@ -31,8 +31,7 @@ type VolumeSpace struct {
 	Full bool `json:"full"` // writes that need space wait, and fail after two minutes
 	// Until then, if all volumes continue growing as they did recently; missing: it does not grow.
 	DaysLeft float64 `json:"days_left,omitempty"`
-	// Unreadable, because a salvage has lost a part of the block map.
-	LostBytes uint64 `json:"lost_bytes,omitempty"`
+	MapLoss
 
 	Snapshots int           `json:"snapshots"`
 	NewestMs  int64         `json:"newest_ms,omitempty"` // when the newest snapshot was taken
@@ -53,6 +52,12 @@ type VolumeSpace struct {
 	copyFrom     string // name of the volume from which the cluster copies a snapshot into this one
 	replicaGroup string // name of its group, if only the retention can delete its recovery points
 	racks        rackLimits
+}
+
+// MapLoss is what a salvage has lost together with parts of a volume's block map.
+type MapLoss struct {
+	LostBytes     uint64 `json:"lost_bytes,omitempty"`     // that are unreadable
+	LostSnapshots bool   `json:"lost_snapshots,omitempty"` // until an operator scrubs the volume
 }
 
 // rackLimits says how racks limit a volume's space.
@@ -109,7 +114,7 @@ func (s *Status) addSpace(w *View) {
 		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
 			p.FreeBytes+more
-		x.LostBytes = p.LostBytes
+		x.LostBytes, x.LostSnapshots = p.LostBytes, p.LostSnapshots
 		x.FormerReplica = p.Promoted && v.Pool.CopyOf != [16]byte{} && v.Pool.CopyFrom == 0
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,

@@ -129,7 +129,7 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 // replicaScrubProblem reports lost blocks in a replica. They may belong only to its history.
 func replicaScrubProblem(s *Status, v *VolumeStatus, readable bool) {
 	key := fmt.Sprintf("volume-%d-lost", v.ID)
-	lost := humanize.IBytes(v.Scrub.Lost * v.rowBytes())
+	lost := humanize.IBytes(v.LostRows() * v.rowBytes())
 	if readable {
 		s.notice(key, "do not rely on snapshots from before the damage; see "+
 			refusal.Command("snapshot", "list", v.Address),

@@ -90,6 +90,8 @@ func TestAdviceForAReplica(t *testing.T) {
 			w.side(1).Stopped, w.side(1).Complete = true, false
 		}, "promote e7.1 --force|!so delete it"},
 		{"lost blocks", func(w *scene) { w.report(1).Scrub.Lost = 2 }, "[volume-1-lost]|replication resync e7.1"},
+		{"a lost part of its map", func(w *scene) { w.report(1).Pool.LostBytes = 4096 },
+			"[volume-1-lost]|replication resync e7.1"},
 		{"lost blocks only in its history", func(w *scene) {
 			w.report(1).Scrub.Lost = 2
 			w.tellLink(LinkNews{CheckedLost: 2})

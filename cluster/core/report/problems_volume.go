@@ -200,6 +200,11 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 // HasLostData reports whether a scrub or a salvage has found unreadable blocks.
 func (v *VolumeStatus) HasLostData() bool { return v.Scrub.Lost > 0 || v.lostMapBytes() > 0 }
 
+// LostRows returns the extent of that loss. Data whose location is lost is rounded up to rows.
+func (v *VolumeStatus) LostRows() uint64 {
+	return v.Scrub.Lost + (v.lostMapBytes()+v.rowBytes()-1)/v.rowBytes()
+}
+
 // lostMapBytes returns the data whose location a salvage has lost.
 func (v *VolumeStatus) lostMapBytes() uint64 {
 	if v.Space == nil {
@@ -225,7 +230,13 @@ func (s *Status) scrubProblem(v *VolumeStatus) {
 		s.add(fmt.Sprintf("volume-%d-lost", v.ID), "restore that data from a backup ("+where+"), then: "+
 			refusal.Command("volume", "scrub", v.Address),
 			"volume %s has lost up to %s of data: reading them fails until they are written again%s", v.Title(),
-			humanize.IBytes(v.Scrub.Lost*v.rowBytes()+v.lostMapBytes()), more).OrIf(otherwise)
+			humanize.IBytes(v.LostRows()*v.rowBytes()), more).OrIf(otherwise)
+	}
+	if v.Space != nil && v.Space.LostSnapshots {
+		s.add(fmt.Sprintf("volume-%d-lost-snapshots", v.ID),
+			"see which are left with "+refusal.Command("snapshot", "list", v.Address)+
+				", then acknowledge the loss: "+refusal.Command("volume", "scrub", v.Address),
+			"volume %s has lost snapshots: a power cut tore a part of its snapshot table", v.Title())
 	}
 }
 

@@ -223,6 +223,8 @@ func TestUnreadableData(t *testing.T) {
 			w.report(1).Scrub.Lost = 2
 		}, "more is lost if|read the whole volume"},
 		{"after a salvage", func(w *scene) { w.thin(1).LostBytes = 4096 }, "[volume-1-lost]|!more is lost if"},
+		{"lost snapshots", func(w *scene) { w.thin(1).LostSnapshots = true },
+			"[volume-1-lost-snapshots]|snapshot list|volume scrub"},
 		{"until disks are back", func(w *scene) {
 			w.report(1).Awaited = raid.AwaitedStatus{Blocks: 1, Disks: raid.DiskSet{2, 3}}
 		}, "[volume-1-awaited urgent]|1 block cannot be read until disks 2 and 3 are back|replace DISK"},

@@ -135,16 +135,17 @@ type SetEvictions struct {
 
 // PoolReport is what the owner of a volume that is thin, or has had snapshots, knows of its space.
 type PoolReport struct {
-	Bytes     uint64   // of the pool, for data and the map
-	FreeBytes uint64   // of these
-	DayBytes  uint64   `json:",omitempty"` // recent daily growth of the space in use
-	LostBytes uint64   `json:",omitempty"` // unreadable, because a salvage has lost a part of the map
-	Snapshots int      `json:",omitempty"`
-	NewestMs  int64    `json:",omitempty"` // when the newest snapshot was taken that is not temporary
-	Schedule  Schedule `json:",omitzero"`
-	Deleting  bool     `json:",omitempty"` // deleted snapshots still take space
-	Receiving bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
-	Full      bool     `json:",omitempty"` // writes that need space wait, or fail
+	Bytes         uint64   // of the pool, for data and the map
+	FreeBytes     uint64   // of these
+	DayBytes      uint64   `json:",omitempty"` // recent daily growth of the space in use
+	LostBytes     uint64   `json:",omitempty"` // unreadable, because a salvage has lost a part of the map
+	Snapshots     int      `json:",omitempty"`
+	NewestMs      int64    `json:",omitempty"` // when the newest snapshot was taken that is not temporary
+	Schedule      Schedule `json:",omitzero"`
+	Deleting      bool     `json:",omitempty"` // deleted snapshots still take space
+	LostSnapshots bool     `json:",omitempty"` // a salvage has lost a part of the snapshot table
+	Receiving     bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
+	Full          bool     `json:",omitempty"` // writes that need space wait, or fail
 
 	ScheduleError string `json:",omitempty"` // why a scheduled snapshot is due, but is not taken
 
