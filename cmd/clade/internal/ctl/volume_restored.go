@@ -162,6 +162,10 @@ func (p *sidePlan) write(w io.Writer) {
 			line("The volume is thin or has had snapshots. Where its block map has changed in that time, older " +
 				"blocks and snapshots may be unreadable too. Afterwards, clade status counts the loss.")
 		}
+		if p.mapped && !membership.CapSeals.At(s.FeatureLevel) {
+			line("At feature level %d, Clade cannot detect every outdated block of that map, so older blocks may "+
+				"also hold wrong data. Restore the volume from a backup if you have one.", s.FeatureLevel)
+		}
 	case !b.Forked():
 		line("The whole volume will be rewound to the contents of %s, as after a power cut. All later writes are "+
 			"discarded, also on disks that return; their amount is unknown.", s.Located(p.Rewind))
