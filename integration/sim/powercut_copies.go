@@ -229,10 +229,16 @@ func (x *copier) pull(p *replication.Pull) error {
 			}
 		}
 	}
-	if err := x.read(x.volume().ID(), p.Stream, image, write); err != nil {
+	err := x.read(x.volume().ID(), p.Stream, image, write)
+	if refusal.CodeOf(err) == refusal.Damaged { // the primary then replaces the point
+		q := replication.Request{Op: replication.OpUnreadable, Link: replication.ID{1}, Point: p.Stream.ID}
+		_, err = x.owner(x.volume().ID())(q)
 		return err
 	}
-	_, err := x.owner(x.replica)(replication.Request{Op: replication.OpEnd, Link: replication.ID{1}, Pull: p})
+	if err != nil {
+		return err
+	}
+	_, err = x.owner(x.replica)(replication.Request{Op: replication.OpEnd, Link: replication.ID{1}, Pull: p})
 	return err
 }
 
