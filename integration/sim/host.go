@@ -32,9 +32,15 @@ type host struct {
 	drained  bool // as the operator wants it
 	draining bool // he is still at it
 	frozen   bool
-	stoodNs  int64      // when its clock last stood
-	staleNs  int64      // until when it may believe in a lease that it has lost, because its clock stood still for longer
-	nic      []nicFrame // what came while the host was frozen
+	stoodNs  int64 // when its clock last stood
+	staleNs  int64 // until when it may believe in a lease that it has lost, because its clock stood still for longer
+	freezes  freezes
+}
+
+// freezes are the times in which a hypervisor stops the machine.
+type freezes struct {
+	count int        // only the newest one's timer counts: a power loss may have ended the others
+	nic   []nicFrame // what came while the host was frozen
 }
 
 // directory is a node's data directory: it tells which node of which cluster the host is.
@@ -192,7 +198,7 @@ func (h *host) endProcess(kernelAlive bool) {
 // powerLoss ends the host: sectors that were not synced are kept, dropped or torn, and its connections fall silent without a reset.
 func (h *host) powerLoss(backNs int64) {
 	r := h.w.rnd
-	if h.nic = nil; h.frozen {
+	if h.freezes.nic = nil; h.frozen {
 		h.frozen = false
 		h.w.cutAll(h.index, false)
 	}
@@ -276,8 +282,8 @@ func (h *host) frame(path int, b []byte) {
 	switch {
 	case !h.frozen:
 		h.proc.frame(path, b)
-	case len(h.nic) < nicFramesMax:
-		h.nic = append(h.nic, nicFrame{path, b})
+	case len(h.freezes.nic) < nicFramesMax:
+		h.freezes.nic = append(h.freezes.nic, nicFrame{path, b})
 	}
 }
 
@@ -289,13 +295,17 @@ func (h *host) freeze(ns int64, lost bool) {
 		return
 	}
 	h.frozen = true
-	local := h.clock.at(h.w.sched.nowNs)
+	h.freezes.count++
+	local, mine := h.clock.at(h.w.sched.nowNs), h.freezes.count
 	p := h.proc
 	if p != nil && !p.paused {
 		p.stop(forever / 2)
 	}
 	h.w.cutAll(h.index, true)
 	h.w.sched.after(ns, func() {
+		if h.freezes.count != mine {
+			return
+		}
 		if lost && h.frozen && (h.proc == nil || h.proc == p) { // a new process has seen the time pass
 			h.clock.fromNs, h.clock.baseNs = h.w.sched.nowNs, local
 		}
@@ -310,8 +320,8 @@ func (h *host) thaw() {
 	}
 	h.frozen = false
 	h.w.cutAll(h.index, false)
-	nic := h.nic
-	h.nic = nil
+	nic := h.freezes.nic
+	h.freezes.nic = nil
 	if h.proc == nil {
 		return
 	}

@@ -22,3 +22,18 @@ func TestATimeThatWasPutOffWakesNobody(t *testing.T) {
 		})
 	})
 }
+
+// Otherwise the machine would run before its second freeze ends, which sets its clock back.
+func TestAFreezeOutlastsTheTimerOfAnEarlierOne(t *testing.T) {
+	scenario(t, calm(3, 2, 1), func(w *world) {
+		h := w.hosts[0]
+		h.freeze(second, true)
+		h.powerLoss(0)
+		w.sleep(500 * ms)
+		h.freeze(second, true)
+		if w.sleep(600 * ms); !h.frozen {
+			w.fail("the machine has resumed early")
+		}
+		w.sleep(second)
+	})
+}
