@@ -37,8 +37,6 @@ type application struct {
 	stopped bool // no host writes
 	writing int  // writes in progress
 	race    cutRace
-
-	overwritten bool // the last power cut writes anywhere, so no later set shows a step
 }
 
 func newApplication(w *world) *application {

@@ -128,9 +128,7 @@ func (g *grouper) followSets(s *membership.State) {
 			if c.void {
 				g.w.fail("G4: set %s is ready although a member has changed its owner since the cut", set.Name)
 			}
-			if c.to = g.app.sent(); !g.app.overwritten {
-				g.unread = append(g.unread, c)
-			}
+			c.to, g.unread = g.app.sent(), append(g.unread, c)
 			g.w.count.hit(fmt.Sprint("set ready: ", set.Kind))
 		}
 		incomplete := slices.ContainsFunc(set.Members, func(m membership.SetMember) bool { return m.Lost })

@@ -60,13 +60,22 @@ func newOverwriter(s *session, v *membership.Volume, mayLose bool) *overwriter {
 // awaitAnswers ignores other sessions, whose volume may have been deleted.
 func (o *overwriter) awaitAnswers() { o.w.idleExcept(func(s *session) bool { return s != o.s }) }
 
+// firstSector is the first that the overwriter may write. The application of a group keeps its
+// blocks, so that every set still shows one of its steps.
+func (o *overwriter) firstSector() uint64 {
+	if o.w.shape.features.has(featGroup) {
+		return copyLBA + sectorsEach
+	}
+	return 0
+}
+
 // choosePlace returns a sector near one of a few places, or any.
 func (o *overwriter) choosePlace(sectors uint64) uint64 {
 	last := uint64(len(o.before))/sectorBytes - sectors
 	if o.rnd.chance(0.5) {
-		return o.rnd.Uint64N(last)
+		return max(o.rnd.Uint64N(last), o.firstSector())
 	}
-	return last/4*o.rnd.Uint64N(4) + o.rnd.Uint64N(64)
+	return max(last/4*o.rnd.Uint64N(4), o.firstSector()) + o.rnd.Uint64N(64)
 }
 
 func (o *overwriter) write() {
@@ -80,7 +89,7 @@ func (o *overwriter) write() {
 	e.lba = o.choosePlace(e.sectors) &^ pick[uint64](o.rnd, 0, sectorsEach-1)
 	pauseNs := o.rnd.delay(40 * ms)
 	if o.hot {
-		e.lba, e.sectors, pauseNs = 0, sectorsEach, 8*ms
+		e.lba, e.sectors, pauseNs = o.firstSector(), sectorsEach, 8*ms
 	}
 	op := o.s.writeOf(e.lba, e.sectors)
 	e.value = o.valueIn(op.Data, e.lba)

@@ -60,7 +60,6 @@ func (w *world) mayLoseWrites() {
 	}
 	if g := w.operator.grouper; g != nil { // a rollback would change what the overwriters have read
 		g.awaitRollback()
-		g.app.overwritten = true
 	}
 	w.operator.paused = true
 	c := &lossyCut{late: kind == cutLate, commanded: map[raid.VolumeID]bool{},

@@ -179,7 +179,7 @@ func (c *lossyCut) outlastUpkeep() {
 		o.defragment()
 		o.awaitUpkeep()
 		for range 16 {
-			i := o.rnd.IntN(len(want))
+			i := max(o.rnd.IntN(len(want)), int(o.firstSector()/sectorsEach))
 			op := o.s.writeOf(uint64(i)*sectorsEach, sectorsEach)
 			if o.run(op); op.Err == nil {
 				want[i] = op.Data
