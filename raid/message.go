@@ -127,7 +127,7 @@ type DiskReply struct {
 	Report  *Report
 	EndSeq  Seq    // Started, NackGap, Ack
 	Damaged bool   // Started
-	Seq     Seq    // Ack: every record of this stream up to here is durable; Filled: S; Read: ReadFromDevice or 0
+	Seq     Seq    // Ack: every record of this stream up to here is durable; Filled: S; Read: a Read constant, or 0
 	Commit  Seq    // Ack, Started: durable commit point, for the owner's credit
 	Quota   uint64 // Started, Ack: bytes of records that the disk takes above its durable commit point; 0: no change
 	Extent  uint32
@@ -153,6 +153,10 @@ const TraitPaced uint32 = 2
 // ReadFromDevice in DiskReply.Seq of a Read proves that the disk's device works: the blocks were
 // not in memory, and all were read without an error.
 const ReadFromDevice Seq = 1
+
+// ReadCorrupt in DiskReply.Seq of a Read says that no I/O error has caused the reply's bad blocks:
+// they are corrupt or marked as lost, so a later Read will not return them either.
+const ReadCorrupt Seq = 2
 
 // Holding describes what a disk has of a volume when its node begins to use it.
 type Holding struct {

@@ -54,8 +54,11 @@ func (a *reader) answer(rep *raid.DiskReply, r *raid.ReqRead, v *volume, p *page
 	}
 	ready := a.blocks(r, v, p, rep.Blocks, limit)
 	rep.Err, a.why = a.why, ""
-	if a.have != nil && rep.Err == "" {
+	switch {
+	case rep.Err == "" && a.have != nil:
 		rep.Seq = raid.ReadFromDevice
+	case rep.Err != "" && !a.blind.suspected:
+		rep.Seq = raid.ReadCorrupt
 	}
 	if a.lent != nil {
 		rep.Done = a.lent.Done

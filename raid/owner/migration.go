@@ -34,9 +34,10 @@ import (
 //   - There is no cutover before all regions are copied (T3), nor while the volume depends on a
 //     copy that a volatile cache may lose (cutover.go).
 //   - A disk that has missed batches resyncs its destination shards like its other shards (T4).
-//   - A region that cannot be read or reconstructed is retried forever, and its source stays.
-//     Nothing is marked as lost in order to finish. No migration is cancelled while the volume has
-//     too few disks without its destination shards (T14).
+//   - A region that cannot be read or reconstructed is retried forever, and its source stays. A
+//     block is marked as lost on the destination only if all disks answer, and the source has lost
+//     it permanently. No migration is cancelled while the volume has too few disks without its
+//     destination shards (T14).
 //
 // A migration never lowers the redundancy:
 //
@@ -100,6 +101,8 @@ type pendingRegion struct {
 	dueNs int64
 	fails int // in a row
 
+	corrupt bool // the source shard has last answered with raid.ReadCorrupt
+
 	recode *recodeJob // with another layout, instead of job
 }
 
@@ -108,6 +111,8 @@ const (
 	progressEveryNs   = 10 * second // another owner repeats at most what was copied in this time
 	recopyAfterNs     = second      // doubles with each failure, up to a minute: the region is locked meanwhile
 	failuresReported  = 5           // consecutive failures (half a minute) after which status reports them
+
+	failuresConfirmLoss = failuresReported - 1 // consecutive failures after which corrupt blocks count as lost
 )
 
 var moveRetries = backoff.New(recopyAfterNs, 64*recopyAfterNs)

@@ -92,6 +92,35 @@ func anUnreadableBlockPreventsTheCutover(t testing.TB) {
 	tr.moved(w)
 }
 
+// A row that is lost permanently, as after a salvage, must not keep a shard on its disk. The row's
+// bad block stays unreadable on the destination.
+func aLostRowMigrates(t testing.TB) {
+	tr, w := begun(t)
+	for _, d := range []DiskID{diskA, diskC} {
+		tr.disk(d).Corrupt(0)
+	}
+	tr.pass(30 * second)
+	if !tr.v.Full() || !tr.disk(diskD).Spoilt() {
+		t.Fatalf("copied: %t; the destination has a bad block: %t", tr.v.Full(), tr.disk(diskD).Spoilt())
+	}
+	tr.disk(diskA).Mend()
+	w = tr.handOver(w)
+	w.o.Scrub(tr.now)
+	tr.until("the destination is repaired", func() bool { return !tr.disk(diskD).Spoilt() })
+	tr.livesWithoutA(w)
+}
+
+// A failing controller may return wrong bytes for a while. The row is not lost if an absent disk
+// can still rebuild it.
+func aCorruptBlockWaitsForAnAbsentDisk(t testing.TB) {
+	tr, _ := begun(t)
+	tr.disk(diskC).Corrupt(0)
+	tr.leaveOut(diskA, DiskSet{diskB, diskC, diskD})
+	if tr.pass(90 * second); tr.v.Full() {
+		t.Fatal("the shard counts as copied")
+	}
+}
+
 // A partly copied destination shard does not count toward k. With only A besides it, a write would
 // reach one of the two shards that it needs (T5).
 func aDestinationDoesNotCountTowardK(t testing.TB) {

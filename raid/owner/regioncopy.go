@@ -160,10 +160,13 @@ func (o *Owner) sendFill(c *fillJob) {
 		o.scrub.Lost += o.forcedResync.lose(c.join, len(lost))
 		c.join.lost.add(c.key, lost)
 	}
+	if len(lost) > 0 && c.kind == jobMigrate { // so that status counts them
+		o.scrub.suspect(c.key)
+	}
 	if len(lost) > 0 && !o.forcedResync.short && !c.damage.reported { // otherwise one event reports all lost rows
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"%d blocks of extent %d are lost, the first is %d (volume offset %d): "+
-				"the resync of disk %d continues without the blocks that it lacks",
+				"the copy to disk %d continues without the blocks that it lacks",
 			len(lost), c.key.Extent, lost[0], o.geo.Address(raid.RowKey{Extent: c.key.Extent, Block: lost[0]}, 0),
 			c.x.id)})
 	}
@@ -265,7 +268,6 @@ func (o *Owner) copyFailed(c *fillJob) {
 	if c.damage.reported && !heard && !o.salvaging() { // hosts may never read these blocks
 		o.scrub.suspect(c.key)
 	}
-	// Nothing is marked as lost in order to migrate it (T14).
 	if (c.kind == jobResync && c.join.failed(c.key, heard, o.now)) || (c.kind == jobMigrate && c.move.fails == 1) {
 		o.event(raid.OwnerEvent{Kind: raid.EventUnreadable, Disk: c.x.id, Text: fmt.Sprintf(
 			"too few disks, or good blocks, to rebuild extent %d region %d (volume offset %d) for disk %d now",

@@ -186,6 +186,9 @@ func (c *fillJob) take(out *readOut, r *raid.DiskReply) {
 	if r.Done != nil {
 		c.read = append(c.read, r.Done)
 	}
+	if c.sourceRole.Has(out.role) {
+		c.move.corrupt = r.Seq == raid.ReadCorrupt
+	}
 	if c.ranges == nil {
 		c.got[out.role] = r.Blocks
 		return
@@ -230,8 +233,9 @@ const lostAfterNs = 40 * second
 // lostPermanently reports whether blocks for a joining disk are lost: every in-sync disk has been
 // asked, repeatedly. One corrupt block on a source must not keep the disk from its redundancy.
 func (c *fillJob) lostPermanently(at *shardMap, nowNs int64) bool {
-	if c.kind == jobMigrate { // the source shard stays instead (T14)
-		return false
+	if c.kind == jobMigrate { // the source shard stays while it may still return the blocks (T14)
+		absent := func(blocks [][]byte) bool { return blocks == nil }
+		return c.move.corrupt && c.move.fails >= failuresConfirmLoss && !slices.ContainsFunc(c.got, absent)
 	}
 	return c.kind == jobResync && c.join.lacking[c.key] != 0 && nowNs-c.join.lacking[c.key] >= lostAfterNs &&
 		c.allReplied(at)

@@ -19,7 +19,9 @@ func init() {
 		story{"T5", aDestinationDoesNotCountTowardK},
 		story{"T7", theDestinationFailsAtTheCutover},
 		story{"T9", theDiskThatCameBackAsNew},
-		story{"T14", anUnreadableBlockPreventsTheCutover})
+		story{"T14", anUnreadableBlockPreventsTheCutover},
+		story{"T14_ABSENT", aCorruptBlockWaitsForAnAbsentDisk},
+		story{"MIGRATE_LOST", aLostRowMigrates})
 }
 
 const diskD DiskID = 4

@@ -22,8 +22,6 @@ type Disk struct {
 	dead                  map[deadKey]bool
 	place                 map[blockKey][]byte
 	rseq                  map[regionAt]raid.Seq
-	bad                   map[blockKey]bool
-	noPage                map[regionAt]bool // its checksums are lost, and when it changed last
 	boots, bootStart      byte
 	trusting              bool
 	held                  map[regionAt]raid.Seq // filled by a resync that has not ended
@@ -33,6 +31,15 @@ type Disk struct {
 	inSyncList            *raid.InSyncList
 	peerAcks              []raid.PeerAck
 	lostInPlace           []blockKey // see LoseInPlace
+	flaws                 flaws
+}
+
+// flaws are the places that a disk cannot return.
+type flaws struct {
+	bad    map[blockKey]bool
+	noPage map[regionAt]bool // its checksums are lost, and when it changed last
+
+	corrupt bool // the bad blocks are corrupt; otherwise the device cannot read them
 }
 
 // resyncProgress is what a disk has received since its resync began.
@@ -56,8 +63,8 @@ type deadKey struct {
 
 // New returns an empty disk: one volume's part of it.
 func New(id raid.DiskID) *Disk {
-	return &Disk{id: id, dead: map[deadKey]bool{}, place: map[blockKey][]byte{}, rseq: map[regionAt]raid.Seq{}, bad: map[blockKey]bool{},
-		noPage: map[regionAt]bool{}}
+	return &Disk{id: id, dead: map[deadKey]bool{}, place: map[blockKey][]byte{}, rseq: map[regionAt]raid.Seq{},
+		flaws: flaws{bad: map[blockKey]bool{}, noPage: map[regionAt]bool{}}}
 }
 
 // NewFenced returns a disk that comes to a volume during this epoch: former owners must not take its word.
@@ -238,8 +245,8 @@ func (m *Disk) ApplyOne() {
 		if k := keyOf(b); !m.dead[deadKey{rec.Seq, k}] {
 			m.distrust(k)
 			m.place[k] = slices.Clone(b.Data)
-			if delete(m.bad, k); b.Lost() {
-				m.bad[k] = true
+			if delete(m.flaws.bad, k); b.Lost() {
+				m.flaws.bad[k] = true
 			}
 			m.rseq[k.region()] = max(m.rseq[k.region()], rec.Seq)
 		}
@@ -282,8 +289,8 @@ func (m *Disk) fill(r *raid.ReqFill, rep *raid.DiskReply) *raid.DiskReply {
 			continue
 		}
 		m.distrust(k)
-		if delete(m.bad, k); b.Lost() {
-			m.bad[k] = true
+		if delete(m.flaws.bad, k); b.Lost() {
+			m.flaws.bad[k] = true
 		} else {
 			m.place[k] = slices.Clone(b.Data)
 		}
@@ -354,7 +361,7 @@ func (m *Disk) regions(r *raid.ReqRegions, rep *raid.DiskReply) {
 	for k, s := range m.rseq {
 		note(k, s)
 	}
-	for k := range m.noPage {
+	for k := range m.flaws.noPage {
 		note(k, r.S)
 	}
 	for _, rec := range m.log {
@@ -385,6 +392,9 @@ func (m *Disk) read(r *raid.ReqRead, rep *raid.DiskReply) *raid.DiskReply {
 			rep.Err = "it has rotted"
 		}
 	}
+	if rep.Err != "" && m.flaws.corrupt {
+		rep.Seq = raid.ReadCorrupt
+	}
 	rep.Done = func() {
 		for _, b := range rep.Blocks {
 			raid.Spoil(b)
@@ -409,7 +419,7 @@ func (m *Disk) block(log []*raid.Record, k blockKey, s raid.Seq) []byte {
 		}
 	}
 	switch {
-	case m.bad[k] || m.noPage[k.region()]:
+	case m.flaws.bad[k] || m.flaws.noPage[k.region()]:
 		return nil
 	case m.place[k] == nil:
 		return make([]byte, raid.BlockBytes)
@@ -434,9 +444,12 @@ func (m *Disk) Spoil(i int) bool {
 	if len(keys) == 0 {
 		return false
 	}
-	m.bad[keys[i%len(keys)]] = true
+	m.flaws.bad[keys[i%len(keys)]] = true
 	return true
 }
+
+// Corrupt is like Spoil, but from now on the disk reports its bad blocks as corrupt.
+func (m *Disk) Corrupt(i int) { m.flaws.corrupt = m.Spoil(i) }
 
 // Block returns what the disk has in place of a row, or nil. gen is that of its shard.
 func (m *Disk) Block(row raid.RowKey, gen uint64) []byte {
@@ -445,22 +458,22 @@ func (m *Disk) Block(row raid.RowKey, gen uint64) []byte {
 
 // SpoilRow makes the disk's block of a row unreadable.
 func (m *Disk) SpoilRow(row raid.RowKey, gen uint64) {
-	m.bad[blockKey{row.Extent, row.Block, gen}] = true
+	m.flaws.bad[blockKey{row.Extent, row.Block, gen}] = true
 }
 
 // SpoilPage makes the checksums of a region unreadable: all its blocks are bad, and nobody knows when it changed last.
-func (m *Disk) SpoilPage(extent, region uint32) { m.noPage[regionAt{extent, region}] = true }
+func (m *Disk) SpoilPage(extent, region uint32) { m.flaws.noPage[regionAt{extent, region}] = true }
 
 // distrust makes a page anew in which something is to be written.
 func (m *Disk) distrust(k blockKey) {
 	at := k.region()
-	if !m.noPage[at] {
+	if !m.flaws.noPage[at] {
 		return
 	}
-	delete(m.noPage, at)
+	delete(m.flaws.noPage, at)
 	m.rseq[at] = max(m.rseq[at], m.applied, m.base)
 	for i := range uint32(raid.BlocksPerRegion) {
-		m.bad[blockKey{k.ext, at.region*raid.BlocksPerRegion + i, k.gen}] = true
+		m.flaws.bad[blockKey{k.ext, at.region*raid.BlocksPerRegion + i, k.gen}] = true
 	}
 }
 
@@ -474,10 +487,10 @@ func (m *Disk) placed() []blockKey {
 }
 
 // Spoilt reports whether a block is unreadable; Mend makes all readable.
-func (m *Disk) Spoilt() bool { return len(m.bad) > 0 }
+func (m *Disk) Spoilt() bool { return len(m.flaws.bad) > 0 }
 
 // Mend makes every block readable again.
-func (m *Disk) Mend() { clear(m.bad) }
+func (m *Disk) Mend() { clear(m.flaws.bad) }
 
 // ApplyAll writes every record up to commit in place.
 func (m *Disk) ApplyAll(commit raid.Seq) {
@@ -515,7 +528,7 @@ func (m *Disk) LoseInPlace(row raid.RowKey, gen uint64) {
 
 func (m *Disk) badRuns() (out []raid.BadRun) {
 	for _, k := range m.lostInPlace {
-		if m.bad[k] {
+		if m.flaws.bad[k] {
 			out = append(out, raid.BadRun{Extent: k.ext, Gen: k.gen, First: k.no, Count: 1})
 		}
 	}
@@ -526,9 +539,10 @@ func (m *Disk) badRuns() (out []raid.BadRun) {
 func (m *Disk) Copy() *Disk {
 	c := *m
 	c.log = slices.Clone(m.log)
-	c.dead, c.place, c.rseq, c.bad = maps.Clone(m.dead), maps.Clone(m.place), maps.Clone(m.rseq), maps.Clone(m.bad)
+	c.dead, c.place, c.rseq = maps.Clone(m.dead), maps.Clone(m.place), maps.Clone(m.rseq)
+	c.flaws.bad = maps.Clone(m.flaws.bad)
 	c.resync.kept = maps.Clone(m.resync.kept)
-	c.noPage = maps.Clone(m.noPage)
+	c.flaws.noPage = maps.Clone(m.flaws.noPage)
 	return &c
 }
 

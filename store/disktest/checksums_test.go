@@ -274,6 +274,28 @@ func TestOnlyAnIntactReplyFromTheDeviceProvesThatItWorks(t *testing.T) {
 	}
 }
 
+// A migration gives up corrupt blocks, but waits for those that the device may return later.
+func TestAReplyTellsCorruptBlocksFromReadErrors(t *testing.T) {
+	for name, c := range map[string]struct {
+		damage  func(readRig)
+		corrupt bool
+	}{
+		"a wrong checksum": {func(r readRig) { r.Rot(r.blockOffset(1), 1) }, true},
+		"a read error":     {func(r readRig) { r.Latent(r.blockOffset(1), 1) }, false},
+		"both": {func(r readRig) {
+			r.Rot(r.blockOffset(1), 1)
+			r.Latent(r.blockOffset(2), 1)
+		}, false},
+		"an unreadable checksum": {func(r readRig) { r.Latent(r.pageOf(0), 1) }, false},
+	} {
+		r := newReadRig(t, store.Config{})
+		c.damage(r)
+		if rep := r.want(r.reading(0, 4), raid.RepRead); rep.Err == "" || (rep.Seq == raid.ReadCorrupt) != c.corrupt {
+			t.Errorf("%s: %q, seq %d", name, rep.Err, rep.Seq)
+		}
+	}
+}
+
 func TestUnreadableChecksumsDuringAnOutageAreNoDamage(t *testing.T) {
 	r := newReadRig(t, store.Config{})
 	r.Latent(r.pageOf(0), 1)
