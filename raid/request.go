@@ -154,6 +154,8 @@ type ReqShards struct {
 	// Active is the last epoch that the state knows as active. A disk that was started in a later
 	// epoch deletes nothing (T8). 0 disables this check.
 	Active Epoch
+	// KeepUnlisted says that no shard may be deleted yet. Shards must not be empty then.
+	KeepUnlisted bool
 
 	Protection Protection // a disk with protected writes refuses the request
 }

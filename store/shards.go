@@ -54,7 +54,7 @@ func (d *Disk) doShards(out []raid.DiskReply, r *raid.ReqShards) []raid.DiskRepl
 		}
 		return d.refuse(out, r, "%v", err)
 	}
-	if v = d.vols.find(r.Vol); v != nil {
+	if v = d.vols.find(r.Vol); v != nil && !r.KeepUnlisted {
 		return d.removeUnnamed(out, v, r)
 	}
 	return d.shardsDone(out, r)

@@ -16,7 +16,8 @@ type localDisks struct {
 	node raid.NodeID
 	out  *outlet
 
-	copies *front.Copies // how far the metadata backups reach
+	copies  *front.Copies // how far the metadata backups reach
+	sources keptSources
 
 	open    raid.DiskSet
 	odd     []strayShards
@@ -95,6 +96,10 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 	if m == nil || !t.open.Has(d) || t.keeps(s, d, v.Data.ID) || v.Data.Swapped { // then another cutover may follow
 		return
 	}
+	shards, keep := v.Data.ShardsOn(d), t.keepsSources(v)
+	if keep && len(shards) == 0 {
+		return
+	}
 	gen := v.Data.Ver
 	for _, g := range v.PendingShards() {
 		if !g.Late {
@@ -102,7 +107,7 @@ func (t *localDisks) sendShards(s *membership.State, v *membership.Volume, d rai
 		}
 	}
 	t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(v.Data.ID, d, v.Data.Epoch), Since: m.Since,
-		Shards: v.Data.ShardsOn(d), Gen: gen,
+		Shards: shards, Gen: gen, KeepUnlisted: keep,
 		Active: max(v.Data.LastActive, 1), Protection: v.Data.Protection(d)})
 }
 

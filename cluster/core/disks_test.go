@@ -33,6 +33,9 @@ func (r *rig) expectOrders(want ...string) {
 		switch q := q.(type) {
 		case *raid.ReqShards:
 			verb = map[bool]string{true: "keep", false: "clear"}[len(q.Shards) > 0]
+			if q.KeepUnlisted {
+				verb = "keep all of"
+			}
 		case *raid.ReqDelete:
 			verb = "delete"
 		case *raid.ReqMake:

@@ -62,6 +62,8 @@ func (t *localDisks) makeStep(nowNs int64, s *membership.State, v *volume, g *me
 		case m.made && (m.askedNs == 0 || nowNs-m.askedNs >= grownAgainNs):
 			m.askedNs = nowNs
 			t.out.proposeRepeated(&membership.Grown{Vol: v.ID, Gen: g.Gen, Disk: d, UUID: m.uuid})
+		case !m.made && len(t.sources.volumes) > 0:
+			// The cluster counts the space of those source shards as free.
 		case !m.made && m.id == 0 && (m.askedNs == 0 || nowNs-m.askedNs >= makeAgainNs):
 			t.sendShards(s, v.Conf, d) // first deletes leftovers of an earlier growth, which take space
 			t.dropStray(v, d)

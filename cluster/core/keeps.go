@@ -64,7 +64,7 @@ func (t *localDisks) settle(s *membership.State) {
 		case mv.Data.Member(o.disk) != nil:
 			t.dropOldGrowth(s, mv, &o)
 			continue
-		case mv.Data.Ver > o.ver && !mv.AllocatesOn(o.disk):
+		case mv.Data.Ver > o.ver && !mv.AllocatesOn(o.disk) && !t.keepsSources(mv):
 			o.ver = mv.Data.Ver
 			t.out.Disk = append(t.out.Disk, &raid.ReqShards{Envelope: t.own(o.Vol, o.disk, 0), Gen: o.ver,
 				Active: max(mv.Data.LastActive, 1), Protection: mv.Data.Protection(o.disk)})

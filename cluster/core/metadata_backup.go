@@ -80,11 +80,15 @@ func (c *copies) byRack(racks membership.Racks, self raid.NodeID, others []*wire
 	return newest
 }
 
-func (n *Node) copiesStep() {
-	s := n.group.State()
+func (n *Node) countCopies() {
 	others := n.book.present(n.now, n.opt.ID)
 	n.copies.count(&n.front.Copies, n.disks.open, others)
-	n.front.Copies.Racks = n.copies.byRack(s.Nodes, n.opt.ID, others)
+	n.front.Copies.Racks = n.copies.byRack(n.group.State().Nodes, n.opt.ID, others)
+}
+
+func (n *Node) copiesStep() {
+	n.countCopies()
+	n.disks.deleteSources(n.group.State())
 	n.front.CopyStep()
 	n.takeFront()
 }

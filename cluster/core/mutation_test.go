@@ -66,6 +66,8 @@ func TestMutations(t *testing.T) {
 		"OWN_DROPS":       "TestOwnDropsAreNoLossOnTheSAN",
 		"OWN_HOST":        "TestADeafNodeIsNotSavedByItsOwnHost",
 
+		"SOURCES_KEPT": "TestSourceShardsStayUntilTheCutoverIsBackedUp",
+
 		"REPORT_GAP":     "TestAMissedChangeMakesReportsUnknown",
 		"REPORT_WHOLE":   "TestOlderPeersGetAllReports",
 		"CACHE_USERS":    "TestTheCacheGoesToTheVolumeInUse",

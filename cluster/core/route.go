@@ -107,6 +107,7 @@ func (n *Node) DiskState(nowNs int64, d raid.DiskID, up bool, has []raid.Holding
 		n.ready.Disk = slices.DeleteFunc(n.ready.Disk, func(r raid.DiskRequest) bool { return r.Env().Disk == d })
 		return
 	}
+	n.countCopies() // the disk is among those that take backups
 	for _, h := range has {
 		if n.State().Discarded(d, h.Vol, h.Start) && !n.State().Orphaned(d, &h) {
 			n.disks.deleteOn(d, h.Vol)

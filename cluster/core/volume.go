@@ -59,6 +59,12 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 			}
 		}
 	}
+	if moved := mv.Data.Moved; moved != 0 && (v.fresh || moved != old.Data.Moved) {
+		n.disks.sources.index = n.group.Applied()
+		if n.disks.keepsSources(mv) {
+			n.copies.want(n.group.Applied(), &n.ready)
+		}
+	}
 	n.front.Change(v.Volume, mv, v.fresh)
 	v.fresh = false
 	if mv.Handoff != 0 { // the next owner tries again

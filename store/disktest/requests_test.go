@@ -217,6 +217,8 @@ func TestWhichShardsARequestLeaves(t *testing.T) {
 			&raid.ReqShards{Shards: slices.Concat(rigShards, one), Gen: 1}, 7, raid.RepShards},
 		"a new volume": {
 			&raid.ReqMake{Envelope: raid.Envelope{Vol: 9}, Shards: one, New: true}, 8, raid.RepShards},
+		"unlisted shards have to stay": {
+			&raid.ReqShards{Shards: rigShards, Gen: 2, KeepUnlisted: true}, 6, raid.RepShards},
 		"no shard is named":     {&raid.ReqShards{Gen: 2}, 0, raid.RepShards},
 		"only a growth is left": {&raid.ReqShards{Gen: 1}, 1, raid.RepShards},
 		"a state from before the fence": {
