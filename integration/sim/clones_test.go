@@ -19,7 +19,7 @@ func TestCloneSeeds(t *testing.T) {
 // TestAFullCloneGetsTheSpaceOfOtherVolumes fills the disks with snapshots of a clone's ancestors.
 func TestAFullCloneGetsTheSpaceOfOtherVolumes(t *testing.T) {
 	var total totals
-	total.run(t, 10000338800152, options{only: true, features: featClone | featSnap | featFull | featControl |
-		featStand | featSpare | featRecover | featMove | featHardDisks})
+	total.run(t, 10000338800152, options{only: true, level: 16, features: featClone | featSnap | featFull |
+		featControl | featStand | featSpare | featRecover | featMove | featHardDisks})
 	total.expect(t, "snapshot deleted for a full clone")
 }
