@@ -8,10 +8,7 @@ import (
 )
 
 func repositoryRoutes(r *router, s *service.Backups) {
-	handle(r, endpoint{"GET /v1/backup-repositories", "listBackupRepositories", "List backup repositories", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.BackupRepository, error) {
-			return ok(s.Repositories(ctx))
-		})
+	plain(r, op{"GET /v1/backup-repositories", "listBackupRepositories", "List backup repositories"}, s.Repositories)
 	handle(r, endpoint{"POST /v1/backup-repositories", "addBackupRepository",
 		"Register an initialized repository", map[int]string{201: "Created", 200: "The result of a dry run"}},
 		func(ctx context.Context, in *struct{ Body api.BackupRepositorySpec }) (
@@ -28,14 +25,8 @@ func repositoryRoutes(r *router, s *service.Backups) {
 		}) (int, *api.BackupRepository, error) {
 			return ok(s.UpdateRepository(ctx, in.Name, in.Body, in.ActionOptions))
 		})
-	handle(r, endpoint{"DELETE /v1/backup-repositories/{name}", "removeBackupRepository",
-		"Forget a repository, but keep its backups", statusDeleted},
-		func(ctx context.Context, in *struct {
-			NamePath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return deleted(s.RemoveRepository(ctx, in.Name, in.ActionOptions))
-		})
+	action(r, op{"DELETE /v1/backup-repositories/{name}", "removeBackupRepository",
+		"Forget a repository, but keep its backups"}, s.RemoveRepository)
 	handle(r, endpoint{"GET /v1/backup-repositories/{name}/backups", "listBackups",
 		"Have an agent list the backups in a repository", statusOK},
 		func(ctx context.Context, in *struct {
@@ -44,18 +35,12 @@ func repositoryRoutes(r *router, s *service.Backups) {
 		}) (int, *api.BackupListing, error) {
 			return ok(s.Agents.Listing(ctx, in.Name, in.BackupListingOptions))
 		})
-	handle(r, endpoint{"GET /v1/backup-repositories/{name}/checks", "listBackupRepositoryChecks",
-		"List which agents can use a repository", statusOK},
-		func(ctx context.Context, in *NamePath) (int, []api.BackupRepositoryCheck, error) {
-			return ok(s.RepositoryChecks(ctx, in.Name))
-		})
+	named(r, op{"GET /v1/backup-repositories/{name}/checks", "listBackupRepositoryChecks",
+		"List which agents can use a repository"}, s.RepositoryChecks)
 }
 
 func backupRoutes(r *router, s *service.Backups) {
-	handle(r, endpoint{"GET /v1/backup-schedules", "listBackupSchedules", "List backup schedules", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.BackupSchedule, error) {
-			return ok(s.Schedules(ctx))
-		})
+	plain(r, op{"GET /v1/backup-schedules", "listBackupSchedules", "List backup schedules"}, s.Schedules)
 	handle(r, endpoint{"POST /v1/backup-schedules", "setBackupSchedule", "Set or remove a backup schedule", statusOK},
 		func(ctx context.Context, in *struct {
 			api.ActionOptions
@@ -63,49 +48,19 @@ func backupRoutes(r *router, s *service.Backups) {
 		}) (int, *api.Result, error) {
 			return ok(s.SetSchedule(ctx, in.Body, in.ActionOptions))
 		})
-	handle(r, endpoint{"GET /v1/backup-series", "listBackupSeries", "List what is backed up, and when", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.BackupSeries, error) {
-			return ok(s.Series(ctx))
-		})
-	handle(r, endpoint{"GET /v1/backup-series/{id}", "getBackupSeries",
-		"Get a series by its id, or by that of its last request", statusOK},
-		func(ctx context.Context, in *IDPath) (int, *api.BackupSeries, error) {
-			return ok(s.OneSeries(ctx, in.ID))
-		})
-	handle(r, endpoint{"PATCH /v1/backup-series/{id}", "updateBackupSeries",
-		"Pin a backup, report or acknowledge damage, or withdraw a request", statusOK},
-		func(ctx context.Context, in *struct {
-			IDPath
-			Body api.BackupSeriesUpdate
-		}) (int, *api.BackupSeries, error) {
-			return ok(s.UpdateSeries(ctx, in.ID, in.Body))
-		})
-	handle(r, endpoint{"GET /v1/backup-idle-series", "listIdleBackupSeries",
-		"List the series that are verified, but not continued", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.BackupSeries, error) {
-			return ok(s.IdleSeries(ctx))
-		})
-	handle(r, endpoint{"DELETE /v1/backup-idle-series/{id}", "forgetBackupSeries",
-		"Stop verifying an idle series", statusDeleted},
-		func(ctx context.Context, in *struct {
-			IDPath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return deleted(s.ForgetSeries(ctx, in.ID, in.ActionOptions))
-		})
-	handle(r, endpoint{"POST /v1/backups", "requestBackup", "Have an agent take or delete a backup", statusOK},
-		func(ctx context.Context, in *struct{ Body api.BackupSpec }) (int, *api.BackupSeries, error) {
-			return ok(s.Request(ctx, in.Body))
-		})
-	handle(r, endpoint{"GET /v1/backup-restores", "listBackupRestores", "List the agents' recent restores", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.BackupRestore, error) {
-			return ok(s.Restores(ctx))
-		})
-	handle(r, endpoint{"POST /v1/backup-restores", "restoreBackup",
-		"Have an agent restore a backup into a new volume or group", statusOK},
-		func(ctx context.Context, in *struct{ Body api.BackupRestoreSpec }) (int, *api.BackupRestore, error) {
-			return ok(s.Restore(ctx, in.Body))
-		})
+	plain(r, op{"GET /v1/backup-series", "listBackupSeries", "List what is backed up, and when"}, s.Series)
+	named(r, op{"GET /v1/backup-series/{id}", "getBackupSeries",
+		"Get a series by its id, or by that of its last request"}, s.OneSeries)
+	update(r, op{"PATCH /v1/backup-series/{id}", "updateBackupSeries",
+		"Pin a backup, report or acknowledge damage, or withdraw a request"}, s.UpdateSeries)
+	plain(r, op{"GET /v1/backup-idle-series", "listIdleBackupSeries",
+		"List the series that are verified, but not continued"}, s.IdleSeries)
+	action(r, op{"DELETE /v1/backup-idle-series/{id}", "forgetBackupSeries",
+		"Stop verifying an idle series"}, s.ForgetSeries)
+	submit(r, op{"POST /v1/backups", "requestBackup", "Have an agent take or delete a backup"}, s.Request)
+	plain(r, op{"GET /v1/backup-restores", "listBackupRestores", "List the agents' recent restores"}, s.Restores)
+	submit(r, op{"POST /v1/backup-restores", "restoreBackup",
+		"Have an agent restore a backup into a new volume or group"}, s.Restore)
 	handle(r, endpoint{"GET /v1/backup-agents", "getBackupAgents", "Count this node's backup agents", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, api.BackupAgents, error) {
 			return ok(s.DescribeAgents(ctx), nil)

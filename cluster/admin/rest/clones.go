@@ -23,16 +23,7 @@ func cloneRoutes(r *router, s *service.Clones) {
 			}
 			return created(v, isNew, err)
 		})
-	handle(r, endpoint{"PUT /v1/volumes/{name}/flatten", "flattenVolume",
-		"Make a clone independent of its parent", statusStarted},
-		func(ctx context.Context, in *struct {
-			VolumePath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return started(s.Flatten(ctx, in.Name, in.ActionOptions))
-		})
-	handle(r, endpoint{"DELETE /v1/volumes/{name}/flatten", "cancelFlatten", "Cancel a flatten", statusNoContent},
-		func(ctx context.Context, in *VolumePath) (int, *api.Result, error) {
-			return noContent(s.CancelFlatten(ctx, in.Name))
-		})
+	action(r, op{"PUT /v1/volumes/{name}/flatten", "flattenVolume",
+		"Make a clone independent of its parent"}, s.Flatten)
+	silent(r, op{"DELETE /v1/volumes/{name}/flatten", "cancelFlatten", "Cancel a flatten"}, s.CancelFlatten)
 }

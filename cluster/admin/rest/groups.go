@@ -20,25 +20,13 @@ type (
 )
 
 func groupRoutes(r *router, s service.Groups) {
-	handle(r, endpoint{"GET /v1/groups", "listGroups", "List the volume groups", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Group, error) {
-			return ok(s.List(ctx))
-		})
+	plain(r, op{"GET /v1/groups", "listGroups", "List the volume groups"}, s.List)
 	handle(r, endpoint{"POST /v1/groups", "createGroup", "Create a volume group", statusCreated},
 		func(ctx context.Context, in *struct{ Body api.GroupSpec }) (int, *api.Group, error) {
 			return created(s.Create(ctx, in.Body))
 		})
-	handle(r, endpoint{"GET /v1/groups/{name}", "getGroup", "Get a volume group", statusOK},
-		func(ctx context.Context, in *GroupPath) (int, *api.Group, error) {
-			return ok(s.Get(ctx, in.Name))
-		})
-	handle(r, endpoint{"PATCH /v1/groups/{name}", "updateGroup", "Add or remove members", statusOK},
-		func(ctx context.Context, in *struct {
-			GroupPath
-			Body api.GroupUpdate
-		}) (int, *api.Group, error) {
-			return ok(s.Update(ctx, in.Name, in.Body))
-		})
+	named(r, op{"GET /v1/groups/{name}", "getGroup", "Get a volume group"}, s.Get)
+	update(r, op{"PATCH /v1/groups/{name}", "updateGroup", "Add or remove members"}, s.Update)
 	handle(r, endpoint{"DELETE /v1/groups/{name}", "deleteGroup", "Delete a group, but not its volumes", statusDeleted},
 		func(ctx context.Context, in *struct {
 			GroupPath
@@ -50,22 +38,10 @@ func groupRoutes(r *router, s service.Groups) {
 			}
 			return deleted(s.Delete(ctx, in.Name, in.ActionOptions))
 		})
-	handle(r, endpoint{"PUT /v1/groups/{name}/schedule", "setGroupSchedule",
-		"Set a group's snapshot schedule", statusOK},
-		func(ctx context.Context, in *struct {
-			GroupPath
-			Body api.Schedule
-		}) (int, *api.Schedule, error) {
-			return ok(s.SetSchedule(ctx, in.Name, in.Body))
-		})
-	handle(r, endpoint{"POST /v1/groups/{name}/schedule/dry-run", "previewGroupSchedule",
-		"Check a group's new schedule, and describe what it would delete", statusOK},
-		func(ctx context.Context, in *struct {
-			GroupPath
-			Body api.Schedule
-		}) (int, *api.Result, error) {
-			return ok(s.PreviewSchedule(ctx, in.Name, in.Body))
-		})
+	update(r, op{"PUT /v1/groups/{name}/schedule", "setGroupSchedule",
+		"Set a group's snapshot schedule"}, s.SetSchedule)
+	update(r, op{"POST /v1/groups/{name}/schedule/dry-run", "previewGroupSchedule",
+		"Check a group's new schedule, and describe what it would delete"}, s.PreviewSchedule)
 }
 
 func groupSnapshotRoutes(r *router, s service.Groups) {
@@ -78,18 +54,9 @@ func groupSnapshotRoutes(r *router, s service.Groups) {
 		func(ctx context.Context, in *struct{ Body api.GroupSnapshotSpec }) (int, *api.GroupSnapshot, error) {
 			return created(s.CreateSnapshot(ctx, in.Body))
 		})
-	handle(r, endpoint{"GET /v1/group-snapshots/{id}", "getGroupSnapshot", "Get a group snapshot", statusOK},
-		func(ctx context.Context, in *GroupSnapshotPath) (int, *api.GroupSnapshot, error) {
-			return ok(s.Snapshot(ctx, in.ID))
-		})
-	handle(r, endpoint{"DELETE /v1/group-snapshots/{id}", "deleteGroupSnapshot",
-		"Delete a group snapshot with all of its members", statusDeleted},
-		func(ctx context.Context, in *struct {
-			GroupSnapshotPath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return deleted(s.DeleteSnapshot(ctx, in.ID, in.ActionOptions))
-		})
+	named(r, op{"GET /v1/group-snapshots/{id}", "getGroupSnapshot", "Get a group snapshot"}, s.Snapshot)
+	action(r, op{"DELETE /v1/group-snapshots/{id}", "deleteGroupSnapshot",
+		"Delete a group snapshot with all of its members"}, s.DeleteSnapshot)
 	handle(r, endpoint{"POST /v1/group-snapshots/{id}/rollback", "rollBackGroup",
 		"Roll all members of a group back", statusOK},
 		func(ctx context.Context, in *struct {

@@ -9,14 +9,8 @@ import (
 )
 
 func healthRoutes(r *router, s *service.Service) {
-	handle(r, endpoint{"GET /v1/health", "getHealth", "Get the cluster's health, even without quorum", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, *api.Health, error) {
-			return ok(s.Monitoring.Health(ctx))
-		})
-	handle(r, endpoint{"GET /v1/problems", "listProblems", "List the problems and their remedies", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Problem, error) {
-			return ok(s.Monitoring.Problems(ctx))
-		})
+	plain(r, op{"GET /v1/health", "getHealth", "Get the cluster's health, even without quorum"}, s.Monitoring.Health)
+	plain(r, op{"GET /v1/problems", "listProblems", "List the problems and their remedies"}, s.Monitoring.Problems)
 }
 
 func maintenanceRoutes(r *router, s *service.Service) {
@@ -29,15 +23,10 @@ func maintenanceRoutes(r *router, s *service.Service) {
 		}) (int, *api.Result, error) {
 			return started(s.Migrate(ctx, in.Name, in.Body, in.ActionOptions))
 		})
-	handle(r, endpoint{"DELETE /v1/volumes/{name}/migration", "cancelMigration",
-		"Cancel a volume's migration, or else unpin the volume", statusNoContent},
-		func(ctx context.Context, in *VolumePath) (int, *api.Result, error) {
-			return noContent(s.CancelMigration(ctx, in.Name))
-		})
-	handle(r, endpoint{"GET /v1/volumes/{name}/scrub", "getScrub", "Get the progress and findings of scrubs", statusOK},
-		func(ctx context.Context, in *VolumePath) (int, *api.Scrub, error) {
-			return ok(s.Monitoring.Scrub(ctx, in.Name))
-		})
+	silent(r, op{"DELETE /v1/volumes/{name}/migration", "cancelMigration",
+		"Cancel a volume's migration, or else unpin the volume"}, s.CancelMigration)
+	named(r, op{"GET /v1/volumes/{name}/scrub", "getScrub",
+		"Get the progress and findings of scrubs"}, s.Monitoring.Scrub)
 	handle(r, endpoint{"POST /v1/volumes/{name}/scrub", "scrubVolume", "Verify a volume against its parity",
 		map[int]string{202: "The scrub continues", 200: "It has finished"}},
 		func(ctx context.Context, in *VolumePath) (int, *api.Scrub, error) {
@@ -65,4 +54,20 @@ func invitationRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *IDPath) (int, *api.Result, error) {
 			return noContent(s.Invitations.Revoke(ctx, in.ID))
 		})
+}
+
+func classRoutes(r *router, s service.Classes) {
+	plain(r, op{"GET /v1/classes", "listClasses", "List the disk classes and their capacity"}, s.List)
+	update(r, op{"PATCH /v1/disks/{id}", "updateDisk", "Change the class of a disk"}, s.UpdateDisk)
+}
+
+func defragmentRoutes(r *router, s *service.Service) {
+	action(r, op{"PUT /v1/volumes/{name}/defragment", "defragmentVolume", "Defragment a volume"}, s.Defragment)
+	silent(r, op{"DELETE /v1/volumes/{name}/defragment", "cancelDefragment",
+		"Stop defragmenting a volume"}, s.CancelDefragment)
+}
+
+func settingsRoutes(r *router, s service.Settings) {
+	plain(r, op{"GET /v1/settings", "getSettings", "Get the cluster's settings"}, s.Get)
+	submit(r, op{"PATCH /v1/settings", "updateSettings", "Change the cluster's settings"}, s.Update)
 }

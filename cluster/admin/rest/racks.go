@@ -15,10 +15,8 @@ func rackRoutes(r *router, s service.Racks) {
 		}) (int, *api.Node, error) {
 			return ok(s.UpdateNode(ctx, in.ref(), in.Body))
 		})
-	handle(r, endpoint{"GET /v1/racks", "listRacks", "List the racks, and whether each may fail", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Rack, error) { return ok(s.List(ctx)) })
-	handle(r, endpoint{"GET /v1/racks/{name}", "getRack", "Get a rack", statusOK},
-		func(ctx context.Context, in *NamePath) (int, *api.Rack, error) { return ok(s.Get(ctx, in.Name)) })
+	plain(r, op{"GET /v1/racks", "listRacks", "List the racks, and whether each may fail"}, s.List)
+	named(r, op{"GET /v1/racks/{name}", "getRack", "Get a rack"}, s.Get)
 	handle(r, endpoint{"PUT /v1/racks/{name}/preference", "preferRack",
 		"Let this rack continue if the network between two racks is cut", statusNoContent},
 		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
@@ -37,9 +35,6 @@ func rackRoutes(r *router, s service.Racks) {
 		}) (int, *api.Result, error) {
 			return started(s.Drain(ctx, in.Name, in.DrainOptions))
 		})
-	handle(r, endpoint{"DELETE /v1/racks/{name}/drain", "undrainRack",
-		"Let the nodes of a rack serve volumes again", statusNoContent},
-		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
-			return noContent(s.Undrain(ctx, in.Name))
-		})
+	silent(r, op{"DELETE /v1/racks/{name}/drain", "undrainRack",
+		"Let the nodes of a rack serve volumes again"}, s.Undrain)
 }

@@ -96,14 +96,8 @@ func hasOperation(v *api.Volume, kind string) bool {
 }
 
 func volumeRoutes(r *router, s *service.Service) {
-	handle(r, endpoint{"POST /v1/volumes/{name}/growth/dry-run", "previewGrowth",
-		"Check a growth, and describe its effects", statusOK},
-		func(ctx context.Context, in *struct {
-			VolumePath
-			Body api.GrowthSpec
-		}) (int, *api.Result, error) {
-			return ok(s.PreviewGrowth(ctx, in.Name, in.Body))
-		})
+	update(r, op{"POST /v1/volumes/{name}/growth/dry-run", "previewGrowth",
+		"Check a growth, and describe its effects"}, s.PreviewGrowth)
 	handle(r, endpoint{"GET /v1/volumes", "listVolumes", "List the volumes", statusOK},
 		func(ctx context.Context, in *api.ListOptions) (int, []api.Volume, error) {
 			return ok(s.Volumes(ctx, *in))
@@ -117,10 +111,7 @@ func volumeRoutes(r *router, s *service.Service) {
 			}
 			return created(v, isNew, err)
 		})
-	handle(r, endpoint{"GET /v1/volumes/{name}", "getVolume", "Get a volume", statusOK},
-		func(ctx context.Context, in *VolumePath) (int, *api.Volume, error) {
-			return ok(s.Volume(ctx, in.Name))
-		})
+	named(r, op{"GET /v1/volumes/{name}", "getVolume", "Get a volume"}, s.Volume)
 	handle(r, endpoint{"PATCH /v1/volumes/{name}", "updateVolume",
 		"Rename, grow, limit, hand off, open or close a volume", statusVolumeUpdated},
 		func(ctx context.Context, in *struct {
@@ -149,11 +140,8 @@ func volumeRoutes(r *router, s *service.Service) {
 		}) (int, *api.Result, error) {
 			return ok(s.UndeleteVolume(ctx, in.Name, *cmp.Or(in.Body, &api.UndeleteSpec{}), in.ActionOptions))
 		})
-	handle(r, endpoint{"GET /v1/volumes/{name}/attachments", "listAttachments",
-		"List the hosts that are attached to a volume", statusOK},
-		func(ctx context.Context, in *VolumePath) (int, []api.Attachment, error) {
-			return ok(s.Attachments(ctx, in.Name))
-		})
+	named(r, op{"GET /v1/volumes/{name}/attachments", "listAttachments",
+		"List the hosts that are attached to a volume"}, s.Attachments)
 	handle(r, endpoint{"PUT /v1/volumes/{name}/attachments/{host}", "attachVolume", "Attach a host", statusCreated},
 		func(ctx context.Context, in *struct {
 			AttachmentPath
@@ -191,11 +179,8 @@ func accessRoutes(r *router, s *service.Service) {
 }
 
 func snapshotRoutes(r *router, s *service.Service) {
-	handle(r, endpoint{"GET /v1/volumes/{name}/snapshots", "listSnapshots",
-		"List a volume's snapshots, oldest first", statusOK},
-		func(ctx context.Context, in *VolumePath) (int, []api.Snapshot, error) {
-			return ok(s.Snapshots(ctx, in.Name))
-		})
+	named(r, op{"GET /v1/volumes/{name}/snapshots", "listSnapshots",
+		"List a volume's snapshots, oldest first"}, s.Snapshots)
 	handle(r, endpoint{"POST /v1/volumes/{name}/snapshots", "createSnapshot", "Create a snapshot", statusCreated},
 		func(ctx context.Context, in *struct {
 			VolumePath
@@ -236,30 +221,12 @@ func snapshotRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *SnapshotPath) (int, *api.Result, error) {
 			return noContent(s.Unexport(ctx, in.Name, in.Snapshot))
 		})
-	handle(r, endpoint{"GET /v1/volumes/{name}/schedule", "getSchedule", "Get a volume's snapshot schedule", statusOK},
-		func(ctx context.Context, in *VolumePath) (int, *api.Schedule, error) {
-			return ok(s.Schedule(ctx, in.Name))
-		})
-	handle(r, endpoint{"PUT /v1/volumes/{name}/schedule", "setSchedule", "Set a volume's snapshot schedule", statusOK},
-		func(ctx context.Context, in *struct {
-			VolumePath
-			Body api.Schedule
-		}) (int, *api.Schedule, error) {
-			return ok(s.SetSchedule(ctx, in.Name, in.Body))
-		})
-	handle(r, endpoint{"POST /v1/volumes/{name}/schedule/dry-run", "previewSchedule",
-		"Check a volume's new schedule, and describe what it would delete", statusOK},
-		func(ctx context.Context, in *struct {
-			VolumePath
-			Body api.Schedule
-		}) (int, *api.Result, error) {
-			return ok(s.PreviewSchedule(ctx, in.Name, in.Body))
-		})
-	handle(r, endpoint{"GET /v1/snapshot-schedules", "listSnapshotSchedules",
-		"List the snapshot schedules for labels and for all volumes", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.SnapshotRule, error) {
-			return ok(s.SnapshotRules(ctx))
-		})
+	named(r, op{"GET /v1/volumes/{name}/schedule", "getSchedule", "Get a volume's snapshot schedule"}, s.Schedule)
+	update(r, op{"PUT /v1/volumes/{name}/schedule", "setSchedule", "Set a volume's snapshot schedule"}, s.SetSchedule)
+	update(r, op{"POST /v1/volumes/{name}/schedule/dry-run", "previewSchedule",
+		"Check a volume's new schedule, and describe what it would delete"}, s.PreviewSchedule)
+	plain(r, op{"GET /v1/snapshot-schedules", "listSnapshotSchedules",
+		"List the snapshot schedules for labels and for all volumes"}, s.SnapshotRules)
 	handle(r, endpoint{"POST /v1/snapshot-schedules", "setSnapshotSchedule",
 		"Set or remove the snapshot schedule for a label, or for all volumes", statusOK},
 		func(ctx context.Context, in *struct {
@@ -287,10 +254,7 @@ func hostRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *struct{ Body api.HostSpec }) (int, *api.Host, error) {
 			return put(ctx, in.Body, false)
 		})
-	handle(r, endpoint{"GET /v1/hosts/{name}", "getHost", "Get a host", statusOK},
-		func(ctx context.Context, in *NamePath) (int, *api.Host, error) {
-			return ok(s.Host(ctx, in.Name))
-		})
+	named(r, op{"GET /v1/hosts/{name}", "getHost", "Get a host"}, s.Host)
 	handle(r, endpoint{"PUT /v1/hosts/{name}", "putHost", "Register or change a host", statusCreated},
 		func(ctx context.Context, in *struct {
 			NamePath
@@ -298,20 +262,11 @@ func hostRoutes(r *router, s *service.Service) {
 		}) (int, *api.Host, error) {
 			return put(ctx, api.HostSpec{Name: in.Name, MACs: in.Body.MACs, NVMe: in.Body.NVMe}, true)
 		})
-	handle(r, endpoint{"DELETE /v1/hosts/{name}", "deleteHost", "Unregister a host", statusDeleted},
-		func(ctx context.Context, in *struct {
-			NamePath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return deleted(s.DeleteHost(ctx, in.Name, in.ActionOptions))
-		})
+	action(r, op{"DELETE /v1/hosts/{name}", "deleteHost", "Unregister a host"}, s.DeleteHost)
 }
 
 func nodeRoutes(r *router, s *service.Service) {
-	handle(r, endpoint{"GET /v1/nodes", "listNodes", "List the nodes", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Node, error) {
-			return ok(s.Nodes(ctx))
-		})
+	plain(r, op{"GET /v1/nodes", "listNodes", "List the nodes"}, s.Nodes)
 	handle(r, endpoint{"GET /v1/nodes/{name}", "getNode", "Get a node", statusOK},
 		func(ctx context.Context, in *NodePath) (int, *api.Node, error) {
 			return ok(s.Node(ctx, in.ref()))
@@ -356,10 +311,7 @@ func diskRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *api.CapacityOptions) (int, *api.Capacity, error) {
 			return ok(s.Capacity(ctx, *in))
 		})
-	handle(r, endpoint{"GET /v1/disks", "listDisks", "List the disks", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Disk, error) {
-			return ok(s.Disks(ctx))
-		})
+	plain(r, op{"GET /v1/disks", "listDisks", "List the disks"}, s.Disks)
 	handle(r, endpoint{"GET /v1/disks/candidates", "listDiskCandidates",
 		"List the blank devices of all nodes", statusOK},
 		func(ctx context.Context, _ *struct{}) (int, *api.DiskCandidates, error) {
@@ -369,17 +321,8 @@ func diskRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *struct{ Body api.DiskSpec }) (int, *api.Disk, error) {
 			return created(s.AddDisk(ctx, in.Body))
 		})
-	handle(r, endpoint{"GET /v1/disks/{id}", "getDisk", "Get a disk", statusOK},
-		func(ctx context.Context, in *DiskPath) (int, *api.Disk, error) {
-			return ok(s.Disk(ctx, in.ID))
-		})
-	handle(r, endpoint{"DELETE /v1/disks/{id}", "deleteDisk", "Remove a disk that holds no data", statusDeleted},
-		func(ctx context.Context, in *struct {
-			DiskPath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return deleted(s.DeleteDisk(ctx, in.ID, in.ActionOptions))
-		})
+	named(r, op{"GET /v1/disks/{id}", "getDisk", "Get a disk"}, s.Disk)
+	action(r, op{"DELETE /v1/disks/{id}", "deleteDisk", "Remove a disk that holds no data"}, s.DeleteDisk)
 	handle(r, endpoint{"POST /v1/disks/{id}/replace", "replaceDisk",
 		"Replace a disk with a device", statusStarted},
 		func(ctx context.Context, in *struct {
@@ -389,53 +332,25 @@ func diskRoutes(r *router, s *service.Service) {
 		}) (int, *api.Result, error) {
 			return started(s.ReplaceDisk(ctx, in.ID, in.Body, in.ActionOptions))
 		})
-	handle(r, endpoint{"PUT /v1/disks/{id}/evacuation", "evacuateDisk",
-		"Migrate a disk's data to the other disks", statusStarted},
-		func(ctx context.Context, in *struct {
-			DiskPath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
-			return started(s.Evacuate(ctx, in.ID, in.ActionOptions))
-		})
-	handle(r, endpoint{"DELETE /v1/disks/{id}/evacuation", "cancelEvacuation",
-		"Cancel an evacuation or a replacement", statusNoContent},
-		func(ctx context.Context, in *DiskPath) (int, *api.Result, error) {
-			return noContent(s.CancelEvacuation(ctx, in.ID))
-		})
+	action(r, op{"PUT /v1/disks/{id}/evacuation", "evacuateDisk",
+		"Migrate a disk's data to the other disks"}, s.Evacuate)
+	silent(r, op{"DELETE /v1/disks/{id}/evacuation", "cancelEvacuation",
+		"Cancel an evacuation or a replacement"}, s.CancelEvacuation)
 }
 
 func tokenRoutes(r *router, s *service.Service) {
-	handle(r, endpoint{"GET /v1/tokens", "listTokens", "List the tokens, without their secrets", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Token, error) {
-			return ok(s.Tokens(ctx))
-		})
+	plain(r, op{"GET /v1/tokens", "listTokens", "List the tokens, without their secrets"}, s.Tokens)
 	handle(r, endpoint{"POST /v1/tokens", "createToken", "Create a token", map[int]string{201: "Created"}},
 		func(ctx context.Context, in *struct{ Body api.TokenSpec }) (int, *api.NewToken, error) {
 			t, err := s.CreateToken(ctx, in.Body)
 			return created(t, true, err)
 		})
-	handle(r, endpoint{"GET /v1/tokens/{name}", "getToken", "Get a token, without its secret", statusOK},
-		func(ctx context.Context, in *NamePath) (int, *api.Token, error) {
-			return ok(s.Token(ctx, in.Name))
-		})
-	handle(r, endpoint{"DELETE /v1/tokens/{name}", "deleteToken", "Revoke a token", statusNoContent},
-		func(ctx context.Context, in *NamePath) (int, *api.Result, error) {
-			return noContent(s.DeleteToken(ctx, in.Name))
-		})
+	named(r, op{"GET /v1/tokens/{name}", "getToken", "Get a token, without its secret"}, s.Token)
+	silent(r, op{"DELETE /v1/tokens/{name}", "deleteToken", "Revoke a token"}, s.DeleteToken)
 }
 
 func operationRoutes(r *router, s *service.Service) {
-	handle(r, endpoint{"GET /v1/sync", "sync", "Wait until this node knows of every committed change", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, *api.Synced, error) {
-			return ok(s.Sync(ctx))
-		})
-	handle(r, endpoint{"GET /v1/operations", "listOperations", "List the unfinished operations", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Operation, error) {
-			return ok(s.Operations(ctx))
-		})
-	handle(r, endpoint{"GET /v1/operations/{id}", "getOperation",
-		"Get an operation, which may have finished", statusOK},
-		func(ctx context.Context, in *IDPath) (int, *api.Operation, error) {
-			return ok(s.Operation(ctx, in.ID))
-		})
+	plain(r, op{"GET /v1/sync", "sync", "Wait until this node knows of every committed change"}, s.Sync)
+	plain(r, op{"GET /v1/operations", "listOperations", "List the unfinished operations"}, s.Operations)
+	named(r, op{"GET /v1/operations/{id}", "getOperation", "Get an operation, which may have finished"}, s.Operation)
 }

@@ -144,6 +144,9 @@ func handle[In, Out any](r *router, e endpoint, serve func(context.Context, *In)
 		BodyReadTimeout: -1, // checkInput has read it
 		MaxBodyBytes:    -1,
 	}
+	if _, hasObject := any(new(In)).(huma.Resolver); hasObject {
+		op.Parameters = objectParam(path)
+	}
 	// On the other routes, no_room means that a table is full.
 	allocates := strings.HasPrefix(path, "/v1/volumes") || strings.HasPrefix(path, "/v1/group") ||
 		strings.HasPrefix(path, "/v1/disks/")

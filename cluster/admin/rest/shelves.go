@@ -16,8 +16,7 @@ type ShelfPath struct {
 var statusShelfAdded = map[int]string{201: "Created", 200: "It existed already", 202: "The search continues"}
 
 func shelfRoutes(r *router, s service.Shelves) {
-	handle(r, endpoint{"GET /v1/shelves", "listShelves", "List the cluster's AoE shelves", statusOK},
-		func(ctx context.Context, _ *struct{}) (int, []api.Shelf, error) { return ok(s.List(ctx)) })
+	plain(r, op{"GET /v1/shelves", "listShelves", "List the cluster's AoE shelves"}, s.List)
 	handle(r, endpoint{"POST /v1/shelves", "addShelf",
 		"Add a shelf, which takes 30 seconds, or use a retired one again", statusShelfAdded},
 		func(ctx context.Context, in *struct{ Body *api.ShelfSpec }) (int, *api.Shelf, error) {
