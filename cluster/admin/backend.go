@@ -41,7 +41,8 @@ func (b backend) Status(ctx context.Context, seen *service.Status, volumes ...st
 	out := &service.Status{Cluster: *st.Status, AttachGens: st.AttachGens, Filling: st.Filling,
 		NowMs: st.NowMs, SinceMs: st.SinceMs}
 	for _, d := range st.LocalDisks {
-		out.LocalDisks = append(out.LocalDisks, service.LocalDisk{Path: d.Path, UUID: d.UUID})
+		out.LocalDisks = append(out.LocalDisks,
+			service.LocalDisk{Path: d.Path, UUID: d.UUID, Absent: d.State == "absent"})
 	}
 	return out, nil
 }

@@ -23,7 +23,7 @@ import (
 type invitations struct{ backend }
 
 func (x invitations) InviteNode(ctx context.Context) (*api.Invitation, error) {
-	state, err := x.latest(ctx)
+	state, err := x.currentState(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -38,12 +38,25 @@ func (x invitations) InviteNode(ctx context.Context) (*api.Invitation, error) {
 	if err != nil {
 		return nil, err
 	}
+	return &api.Invitation{ID: token.ID(c.Secret[:]), Token: secret, Command: refusal.Command("join", secret),
+		ExpiresMs: c.UntilMs}, x.propose(ctx, c)
+}
+
+func (x invitations) SetJoinSecret(ctx context.Context, text string) (*api.Result, error) {
+	c, err := setup.ParseJoinSecretInvite(text)
+	if err != nil {
+		return nil, &api.Error{Message: err.Error(), Refused: true, Code: api.CodeInvalid}
+	}
+	done := &api.Result{Effects: []string{"The secret admits machines until it is revoked."}, Warnings: []string{}}
+	return done, x.propose(ctx, c)
+}
+
+func (x invitations) propose(ctx context.Context, c membership.Body) error {
 	q, err := service.Proposal(c)
 	if err == nil {
 		_, err = x.Execute(ctx, q)
 	}
-	return &api.Invitation{ID: token.ID(c.Secret[:]), Token: secret, Command: refusal.Command("join", secret),
-		ExpiresMs: c.UntilMs}, err
+	return err
 }
 
 func (invitations) PeerID(text string) string {
@@ -54,16 +67,9 @@ func (invitations) PeerID(text string) string {
 	return token.ID(t.ID[:])
 }
 
-func (x invitations) latest(ctx context.Context) (*membership.State, error) {
-	if err := x.Barrier(ctx); err != nil {
-		return nil, err
-	}
-	return x.s.node.State(ctx)
-}
-
 // open returns the invitations that have not expired, each with the command that revokes it.
 func (x invitations) open(ctx context.Context) (map[api.OpenInvitation]membership.Body, error) {
-	state, err := x.latest(ctx)
+	state, err := x.currentState(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -91,18 +97,21 @@ func (x invitations) List(ctx context.Context) ([]api.OpenInvitation, error) {
 	return list, err
 }
 
-func (x invitations) Revoke(ctx context.Context, id string) error {
+func (x invitations) Revoke(ctx context.Context, id string, dryRun bool) (kind string, _ error) {
 	all, err := x.open(ctx)
 	if err != nil {
-		return err
+		return "", err
 	}
 	for i, revoke := range all {
-		if i.ID == id {
-			_, err := outcome(x.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: revoke}))
-			x.s.audit(ctx, 0, fmt.Sprintf("invitation revoke %s (of a %s)", id, i.Kind), err)
-			return err
+		if i.ID != id {
+			continue
 		}
+		if !dryRun {
+			_, err = outcome(x.s.node.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: revoke}))
+			x.s.audit(ctx, 0, fmt.Sprintf("invitation revoke %s (of a %s)", id, i.Kind), err)
+		}
+		return i.Kind, err
 	}
-	return refusal.WithCode(refusal.NotFound, refusal.New("see: clade invitation list",
+	return "", refusal.WithCode(refusal.NotFound, refusal.New("see: clade invitation list",
 		"there is no invitation %.40q: it was redeemed or revoked, or has expired", id))
 }

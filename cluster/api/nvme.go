@@ -61,4 +61,6 @@ type Registrant struct {
 type ClearReservationOptions struct {
 	Force bool   `query:"force" doc:"Required if a host is registered. Fenced hosts can then write again"`
 	Seen  uint64 `query:"seen" doc:"From /v1/sync. Reject the request if it could undo a later change"`
+
+	DryRun bool `query:"dry_run" doc:"Only check the request and describe its effects"`
 }

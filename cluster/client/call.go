@@ -86,13 +86,30 @@ func call[T any](ctx context.Context, c sender, q request) (out T, _ error) {
 	return out, err
 }
 
-// remove is call for a deletion, whose response has no body unless it is a dry run.
+// remove is call for a change whose response may have no body, as that of a deletion.
 func remove(ctx context.Context, c sender, q request) (*api.Result, error) {
 	result := &api.Result{}
 	if err := c.send(ctx, q, result); err != nil {
 		return nil, err
 	}
 	return result, nil
+}
+
+// Run sends an operation about the named objects. The operation says which options and which body
+// it takes; otherwise they are nil.
+func (c *Client) Run(ctx context.Context, op api.Op, options, body any, names ...string) (*api.Result, error) {
+	method, route, _ := strings.Cut(op.Route, " /v1/")
+	if strings.Count(route, "{") != len(names) {
+		return nil, rejected("wrong number of names for " + op.Route)
+	}
+	q := request{method: method, path: strings.Split(route, "/"), options: options, body: body,
+		once: method == http.MethodPost}
+	for i, segment := range q.path {
+		if strings.HasPrefix(segment, "{") {
+			q.path[i], names = names[0], names[1:]
+		}
+	}
+	return remove(ctx, c, q)
 }
 
 // send sends a request to the first node that answers, and decodes the response into out, which

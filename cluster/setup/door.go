@@ -37,6 +37,12 @@ func JoinSecretInvite(secret secure.Secret) *membership.NodeInvite {
 		Invite: membership.Invite{Secret: secret.Hash(), UntilMs: membership.NeverExpiresMs, Reusable: true}}
 }
 
+// ParseJoinSecretInvite is JoinSecretInvite for the text of a join secret.
+func ParseJoinSecretInvite(text string) (*membership.NodeInvite, error) {
+	secret, err := secure.ParseJoinSecret(text)
+	return JoinSecretInvite(secret), err
+}
+
 // MountJoinSecret returns the command that installs the text of a mounted join secret.
 func MountJoinSecret(text string) (membership.Mount, error) {
 	secret, err := secure.ParseJoinSecret(text)

@@ -19,6 +19,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/local/datadir"
 	"clade/membership"
 )
@@ -210,6 +211,8 @@ func TestEveryDryRunIsInTheTable(t *testing.T) {
 		need(pattern)
 		routes.Handle(pattern, http.NotFoundHandler())
 	}
+	delete(missing, "accepted: "+api.OpForgetDisk.Route) // the two commands above use these routes
+	delete(missing, "accepted: "+api.OpRevokeInvite.Route)
 	for _, story := range dryRunStories {
 		for _, st := range story.stages {
 			for _, a := range st.actions {

@@ -62,11 +62,18 @@ var commandRoutes = map[string]string{
 	"disk candidates": "GET disks/candidates", "disk set": "PATCH disks/{id}",
 	"disk remove": "DELETE disks/{id}", "migration list": "GET operations",
 
+	"disk attach": "POST disks/{id}/attach", "disk detach": "POST disks/{id}/detach",
+	"disk dismiss": "POST disks/{id}/dismiss", "disk forget": "POST disks/{id}/forget",
+	"migration pause": "PATCH migrations", "migration resume": "PATCH migrations",
+	"migration fast": "PATCH migrations", "migration priority": "PATCH migrations",
+	"rebalance on": "PATCH migrations", "rebalance off": "PATCH migrations",
+
+	"node block": "POST nodes/{name}/block", "node rekey": "POST nodes/{name}/rekey",
 	"node list": "GET nodes", "node show": "GET nodes/{name}", "node invite": "POST node-invitations",
 	"node retire": "PUT nodes/{name}/retirement", "node remove": "DELETE nodes/{name}",
 	"upgrade status": "GET nodes", "node set": "PATCH nodes/{name}",
 
-	"volume clear-reservation": "DELETE volumes/{name}/reservation",
+	"volume clear-reservation": "DELETE volumes/{name}/reservation", "volume widen": "POST volumes/{name}/widen",
 
 	"host revoke-key": "POST hosts",
 
@@ -95,15 +102,12 @@ var withoutRoute = map[string][]string{
 	"it reads a backup repository, which nodes never do": {"backup list", "backup verify", "backup extract",
 		"backup connect", "backup prune"},
 	"its data is a stream, which has a low-level route": {"snapshot send", "snapshot receive", "volume import"},
-	"it can lose data or lock a node out, so a person must read what it asks": {"volume force", "disk forget",
-		"node block", "upgrade finish"},
-	"it belongs to work on the hardware or the keys of one machine": {"disk attach", "disk detach", "disk dismiss",
-		"node rekey"},
+
+	"it can lose data or lock a node out, so a person must read what it asks": {"volume force", "upgrade finish"},
+
 	"it is a sequence of steps that ends or begins with the nodes being off": {"site off", "site on"},
 	"it only formats what GET /v1/replications and /v1/volumes return":       {"replication manifests"},
-	"it only updates volumes of earlier releases":                            {"volume widen"},
-	"it is rare, and one low-level request does it": {"snapshot keep", "migration pause",
-		"migration resume", "migration fast", "migration priority", "rebalance on", "rebalance off"},
+	"it is rare, and one low-level request does it":                          {"snapshot keep"},
 }
 
 func TestEveryCommandHasARouteOrAReason(t *testing.T) {

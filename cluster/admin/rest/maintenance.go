@@ -14,6 +14,13 @@ func healthRoutes(r *router, s *service.Service) {
 }
 
 func maintenanceRoutes(r *router, s *service.Service) {
+	handle(r, op(api.OpUpdateMigrations).with(statusOK), func(ctx context.Context, in *struct {
+		api.ActionOptions
+		Body api.MigrationsUpdate
+	}) (int, *api.Result, error) {
+		return ok(s.UpdateMigrations(ctx, in.Body, in.ActionOptions))
+	})
+	update(r, op(api.OpWiden), s.Widen)
 	handle(r, endpoint{"PUT /v1/volumes/{name}/migration", "migrateVolume",
 		"Migrate a volume to another layout or to other disks", statusStarted},
 		func(ctx context.Context, in *struct {
@@ -50,10 +57,10 @@ func invitationRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, _ *struct{}) (int, []api.OpenInvitation, error) {
 			return ok(s.Invitations.List(ctx))
 		})
-	handle(r, endpoint{"DELETE /v1/invitations/{id}", "revokeInvitation", "Revoke an invitation", statusNoContent},
-		func(ctx context.Context, in *IDPath) (int, *api.Result, error) {
-			return noContent(s.Invitations.Revoke(ctx, in.ID))
-		})
+	action(r, op(api.OpRevokeInvite), s.RevokeInvitation)
+	submit(r, op(api.OpSetJoinSecret), func(ctx context.Context, spec api.JoinSecretSpec) (*api.Result, error) {
+		return s.Invitations.SetJoinSecret(ctx, spec.Secret)
+	})
 }
 
 func classRoutes(r *router, s service.Classes) {

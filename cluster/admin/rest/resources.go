@@ -44,10 +44,6 @@ type (
 	DiskPath struct {
 		ID string `path:"id" doc:"The disk's id or UUID"`
 	}
-	// IDPath names an operation or an invitation.
-	IDPath struct {
-		ID string `path:"id"`
-	}
 )
 
 func (p NodePath) ref() service.NodeRef { return service.NodeRef(p) }
@@ -168,14 +164,12 @@ func accessRoutes(r *router, s *service.Service) {
 		}) (int, *api.Result, error) {
 			return noContent(s.ChangeAccess(ctx, in.Name, in.Body))
 		})
-	handle(r, endpoint{"DELETE /v1/volumes/{name}/reservation", "clearReservation",
-		"Clear the NVMe reservation and all registrations", statusNoContent},
-		func(ctx context.Context, in *struct {
-			VolumePath
-			api.ClearReservationOptions
-		}) (int, *api.Result, error) {
-			return noContent(s.ClearReservation(ctx, in.Name, in.ClearReservationOptions))
-		})
+	handle(r, op(api.OpClearReservation).with(statusDeleted), func(ctx context.Context, in *struct {
+		VolumePath
+		api.ClearReservationOptions
+	}) (int, *api.Result, error) {
+		return deleted(s.ClearReservation(ctx, in.Name, in.ClearReservationOptions))
+	})
 }
 
 func snapshotRoutes(r *router, s *service.Service) {
@@ -216,11 +210,12 @@ func snapshotRoutes(r *router, s *service.Service) {
 		}) (int, *api.Snapshot, error) {
 			return ok(s.Export(ctx, in.Name, in.Snapshot, *cmp.Or(in.Body, &api.ExportSpec{})))
 		})
-	handle(r, endpoint{"DELETE /v1/volumes/{name}/snapshots/{snapshot}/export", "unexportSnapshot",
-		"Unexport a snapshot", statusNoContent},
-		func(ctx context.Context, in *SnapshotPath) (int, *api.Result, error) {
-			return noContent(s.Unexport(ctx, in.Name, in.Snapshot))
-		})
+	handle(r, op(api.OpUnexport).with(statusDeleted), func(ctx context.Context, in *struct {
+		SnapshotPath
+		api.ActionOptions
+	}) (int, *api.Result, error) {
+		return deleted(s.Unexport(ctx, in.Name, in.Snapshot, in.ActionOptions))
+	})
 	named(r, op{"GET /v1/volumes/{name}/schedule", "getSchedule", "Get a volume's snapshot schedule"}, s.Schedule)
 	update(r, op{"PUT /v1/volumes/{name}/schedule", "setSchedule", "Set a volume's snapshot schedule"}, s.SetSchedule)
 	update(r, op{"POST /v1/volumes/{name}/schedule/dry-run", "previewSchedule",
@@ -266,16 +261,17 @@ func hostRoutes(r *router, s *service.Service) {
 }
 
 func nodeRoutes(r *router, s *service.Service) {
+	type nodeAction struct {
+		NodePath
+		api.ActionOptions
+	}
 	plain(r, op{"GET /v1/nodes", "listNodes", "List the nodes"}, s.Nodes)
 	handle(r, endpoint{"GET /v1/nodes/{name}", "getNode", "Get a node", statusOK},
 		func(ctx context.Context, in *NodePath) (int, *api.Node, error) {
 			return ok(s.Node(ctx, in.ref()))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}", "deleteNode", "Remove a node that holds no data", statusDeleted},
-		func(ctx context.Context, in *struct {
-			NodePath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
+		func(ctx context.Context, in *nodeAction) (int, *api.Result, error) {
 			return deleted(s.DeleteNode(ctx, in.ref(), in.ActionOptions))
 		})
 	handle(r, endpoint{"PUT /v1/nodes/{name}/drain", "drainNode",
@@ -293,10 +289,7 @@ func nodeRoutes(r *router, s *service.Service) {
 		})
 	handle(r, endpoint{"PUT /v1/nodes/{name}/retirement", "retireNode",
 		"Evacuate a node, then remove it", statusStarted},
-		func(ctx context.Context, in *struct {
-			NodePath
-			api.ActionOptions
-		}) (int, *api.Result, error) {
+		func(ctx context.Context, in *nodeAction) (int, *api.Result, error) {
 			return started(s.Retire(ctx, in.ref(), in.ActionOptions))
 		})
 	handle(r, endpoint{"DELETE /v1/nodes/{name}/retirement", "cancelRetirement",
@@ -304,6 +297,12 @@ func nodeRoutes(r *router, s *service.Service) {
 		func(ctx context.Context, in *NodePath) (int, *api.Result, error) {
 			return noContent(s.CancelRetirement(ctx, in.ref()))
 		})
+	handle(r, op(api.OpBlockNode).with(statusOK), func(ctx context.Context, in *nodeAction) (int, *api.Result, error) {
+		return ok(s.BlockNode(ctx, in.ref(), in.ActionOptions))
+	})
+	handle(r, op(api.OpRekeyNode).with(statusOK), func(ctx context.Context, in *NodePath) (int, *api.Result, error) {
+		return ok(s.RekeyNode(ctx, in.ref()))
+	})
 }
 
 func diskRoutes(r *router, s *service.Service) {
@@ -336,6 +335,10 @@ func diskRoutes(r *router, s *service.Service) {
 		"Migrate a disk's data to the other disks"}, s.Evacuate)
 	silent(r, op{"DELETE /v1/disks/{id}/evacuation", "cancelEvacuation",
 		"Cancel an evacuation or a replacement"}, s.CancelEvacuation)
+	silent(r, op(api.OpAttachDisk), s.AttachDisk)
+	action(r, op(api.OpDetachDisk), s.DetachDisk)
+	action(r, op(api.OpDismissDisk), s.DismissDisk)
+	action(r, op(api.OpForgetDisk), s.ForgetDisk)
 }
 
 func tokenRoutes(r *router, s *service.Service) {
@@ -346,7 +349,7 @@ func tokenRoutes(r *router, s *service.Service) {
 			return created(t, true, err)
 		})
 	named(r, op{"GET /v1/tokens/{name}", "getToken", "Get a token, without its secret"}, s.Token)
-	silent(r, op{"DELETE /v1/tokens/{name}", "deleteToken", "Revoke a token"}, s.DeleteToken)
+	action(r, op(api.OpRevokeToken), s.DeleteToken)
 }
 
 func operationRoutes(r *router, s *service.Service) {

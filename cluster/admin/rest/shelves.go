@@ -31,4 +31,8 @@ func shelfRoutes(r *router, s service.Shelves) {
 		})
 	handle(r, endpoint{"PUT /v1/shelves/{number}/retirement", "retireShelf", "Close a shelf to new volumes", statusOK},
 		func(ctx context.Context, in *ShelfPath) (int, *api.Shelf, error) { return ok(s.Retire(ctx, in.Number)) })
+	handle(r, op(api.OpPreviewShelfRetirement).with(statusOK),
+		func(ctx context.Context, in *ShelfPath) (int, *api.Result, error) {
+			return ok(s.PreviewRetirement(ctx, in.Number))
+		})
 }

@@ -271,6 +271,65 @@ func (s *Service) CancelEvacuation(ctx context.Context, id string) error {
 	return err
 }
 
+// AttachDisk makes this node use a disk that it finds on its machine.
+func (s *Service) AttachDisk(ctx context.Context, id string) error {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return err
+	}
+	if !slices.ContainsFunc(st.LocalDisks, func(x LocalDisk) bool { return x.UUID == d.UUID && !x.Absent }) {
+		return fail(api.CodeConflict, fmt.Sprintf("say where it is: clade disk attach %d PATH", d.ID),
+			"this node does not find disk %d", d.ID)
+	}
+	_, err = s.cluster.propose(ctx, &membership.DiskAttach{Disk: d.ID, Node: st.Cluster.Self,
+		Gen: st.AttachGens[d.ID], Missing: st.Cluster.MissingDisks()})
+	return err
+}
+
+// DetachDisk takes a disk offline.
+func (s *Service) DetachDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	stops := "No volume stops."
+	if len(d.NeededBy) > 0 {
+		stops = "These volumes STOP until then: " + membership.ShortList(d.NeededBy) + "."
+	}
+	effect := fmt.Sprintf("Disk %d (%s) is not used until it is attached again. %s", d.ID, d.Place(), stops)
+	c := &membership.DiskSetState{Disk: d.ID, Gen: st.AttachGens[d.ID], State: membership.DiskDetached}
+	return s.cluster.perform(ctx, c, opt, itemized(ctx, effect, append([]string{d.Place()}, d.NeededBy...)))
+}
+
+// DismissDisk clears the bad block count of a disk.
+func (s *Service) DismissDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	if d.BadBlocks == 0 {
+		return newResult(opt.DryRun, fmt.Sprintf("Disk %d has no bad blocks.", d.ID)), nil
+	}
+	return s.cluster.perform(ctx, &membership.DiskDismiss{Disk: d.ID, Gen: st.AttachGens[d.ID]}, opt,
+		fmt.Sprintf("Disk %d: the bad block count of %d is cleared.", d.ID, d.BadBlocks))
+}
+
+// ForgetDisk has a disk delete its orphaned data, as soon as its node runs.
+func (s *Service) ForgetDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
+		return nil, err
+	}
+	if len(d.Keeps) == 0 {
+		return nil, fail(api.CodeConflict, "see what is wrong: clade status", "disk %d has no orphaned data", d.ID)
+	}
+	effect := fmt.Sprintf("Disk %d (%s) may have the only copy of %s: it will be lost.",
+		d.ID, d.Place(), st.Cluster.KeptText(d.Keeps))
+	claims := collect(d.Keeps, func(id *raid.VolumeID) string { return fmt.Sprint(*id) })
+	c := &membership.DiskForget{Disk: d.ID, Gen: st.AttachGens[d.ID]}
+	return s.cluster.perform(ctx, c, opt, itemized(ctx, effect, append(claims, d.Place())))
+}
+
 // DeleteDisk removes a disk that holds no shards.
 func (s *Service) DeleteDisk(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
 	_, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)

@@ -32,6 +32,13 @@ func (g gateway) apply(ctx context.Context, c membership.Body, result *api.Resul
 	return err
 }
 
+// perform is apply for a command whose effects are known beforehand.
+func (g gateway) perform(ctx context.Context, c membership.Body, opt api.ActionOptions, effects ...string) (
+	*api.Result, error) {
+	result := newResult(opt.DryRun, effects...)
+	return result, g.apply(ctx, c, result)
+}
+
 // foreseeVolume runs the checks of a creation, and describes the volume that it would create.
 func (g gateway) foreseeVolume(ctx context.Context, c *membership.Create) (*api.Volume, error) {
 	state, err := g.node.State(ctx)

@@ -92,6 +92,34 @@ func (s *Service) CancelMigration(ctx context.Context, name string) error {
 	return err
 }
 
+// UpdateMigrations changes the settings of all migrations.
+func (s *Service) UpdateMigrations(ctx context.Context, change api.MigrationsUpdate, opt api.ActionOptions) (
+	result *api.Result, err error) {
+	result = newResult(opt.DryRun, "The settings of migrations change.")
+	c := &membership.SetMoving{Stopped: change.Paused, Fast: change.Fast, Rebalance: change.Rebalance}
+	if opt.DryRun {
+		rebalances := func(m *report.Move) bool { return m.Reason == report.MoveSpread }
+		return result, s.planMigration(ctx, c, result, rebalances)
+	}
+	if priority := raid.RebuildPriority(change.Priority); priority != "" {
+		err = s.cluster.apply(ctx, &membership.SetRebuildPriority{Priority: priority}, result)
+	}
+	if err == nil && *c != (membership.SetMoving{}) {
+		err = s.cluster.apply(ctx, c, result)
+	}
+	return result, err
+}
+
+// Widen serves a volume from more MAC addresses.
+func (s *Service) Widen(ctx context.Context, name string, spec api.WidenSpec) (*api.Result, error) {
+	_, v, err := lookUp(ctx, s.cluster.about(name).latest, findVolume, name)
+	if err != nil {
+		return nil, err
+	}
+	return s.cluster.perform(ctx, &membership.Widen{Vol: v.ID, MACs: spec.MACs}, api.ActionOptions{},
+		"Volume "+v.Name+" is served from the requested number of MACs.")
+}
+
 func scrubOf(v *report.VolumeStatus) *api.Scrub {
 	x := &v.Scrub
 	out := &api.Scrub{Running: x.Left > 0, Passes: x.Asked, CorruptBlocks: x.Bad + x.Odd, UnrepairedBlocks: x.Kept,

@@ -3,6 +3,7 @@ package service
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"fmt"
 	"slices"
 	"strings"
@@ -264,6 +265,31 @@ func (s *Service) DeleteNode(ctx context.Context, node NodeRef, opt api.ActionOp
 		}
 		return err
 	})
+}
+
+// BlockNode replaces a node's key with one to which no private key belongs.
+func (s *Service) BlockNode(ctx context.Context, node NodeRef, opt api.ActionOptions) (*api.Result, error) {
+	st, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
+	if err != nil {
+		return nil, err
+	}
+	if n.ID == st.Cluster.Self {
+		return nil, fail(api.CodeWrongNode, "ask another node: --dir, --api", "node %s is the one that answers", n.Name)
+	}
+	key := &membership.NodeKey{Node: n.ID}
+	_, _ = rand.Read(key.Public[:]) // never fails
+	return s.cluster.perform(ctx, key, opt, fmt.Sprintf(
+		"The machine of node %s and its disks are locked out of cluster %s permanently.", n.Name, st.Cluster.Name))
+}
+
+// RekeyNode rotates the key of this node. The daemon makes the key, and refuses another node.
+func (s *Service) RekeyNode(ctx context.Context, node NodeRef) (*api.Result, error) {
+	_, n, err := lookUp(ctx, s.cluster.latest, node.find, node.Name)
+	if err != nil {
+		return nil, err
+	}
+	return s.cluster.perform(ctx, &membership.NodeKey{Node: n.ID}, api.ActionOptions{},
+		"Node "+n.Name+" has a new key.")
 }
 
 // sentence capitalizes a message, which must begin with an ASCII word, and ends it with a period.

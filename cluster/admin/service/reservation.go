@@ -2,39 +2,38 @@ package service
 
 import (
 	"context"
+	"fmt"
+	"strings"
 
 	"clade/cluster/api"
-	"clade/cluster/core/report"
 	"clade/membership"
 )
 
 // ClearReservation removes a volume's NVMe reservation and all registrations.
-func (s *Service) ClearReservation(ctx context.Context, volume string, opt api.ClearReservationOptions) error {
+// It also ends an AoE reservation, but only if that excludes NVMe hosts.
+func (s *Service) ClearReservation(ctx context.Context, volume string, opt api.ClearReservationOptions) (
+	*api.Result, error) {
 	st, v, err := lookUp(ctx, s.cluster.about(volume).latest, findVolume, volume)
 	if err != nil {
-		return err
+		return nil, err
 	}
-	if !opt.Force {
-		return CheckUnreserved(v)
-	}
-	return s.cluster.changeAccess(ctx, st, opt.Seen, ClearCommand(v))
-}
-
-// ClearCommand returns the command that lets all NVMe hosts of a volume write. It also ends an AoE
-// reservation, but only if that excludes such hosts.
-func ClearCommand(v *report.VolumeStatus) *membership.ClearReservation {
 	c := &membership.ClearReservation{Vol: v.ID}
-	if len(v.NVMe) > 0 {
+	result := newResult(opt.DryRun, "Volume "+v.Title()+" is left without an NVMe reservation and registrants.")
+	if r := v.Reservation; r != nil && len(r.Fenced) > 0 {
+		result.Effects = append(result.Effects, "These fenced hosts can write again: "+strings.Join(r.Fenced, ", ")+".")
+	}
+	if len(v.NVMe) > 0 && len(v.Reserved) > 0 {
 		c.AoE = v.Reserved
+		result.Effects = append(result.Effects, fmt.Sprintf("The AoE reservation for %v ends.", c.AoE))
 	}
-	return c
-}
-
-// CheckUnreserved returns an error if clearing a volume's reservation has to be forced.
-func CheckUnreserved(v *report.VolumeStatus) error {
-	if v.Reservation == nil && len(ClearCommand(v).AoE) == 0 {
-		return nil
+	switch {
+	case !opt.Force && (v.Reservation != nil || len(c.AoE) > 0):
+		return nil, fail(api.CodeInUse, "power off or detach the hosts that must not write, then repeat with --force",
+			"hosts use reservations on volume %s, and clearing them lets every attached host write", v.Name)
+	case !opt.Force:
+		return result, nil
+	case opt.DryRun:
+		return result, s.cluster.apply(ctx, c, result)
 	}
-	return fail(api.CodeInUse, "power off or detach the hosts that must not write, then repeat with --force",
-		"hosts use reservations on volume %s, and clearing them lets every attached host write", v.Name)
+	return result, s.cluster.changeAccess(ctx, st, opt.Seen, c)
 }

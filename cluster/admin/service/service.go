@@ -71,6 +71,8 @@ type Status struct {
 type LocalDisk struct {
 	Path string `json:"path"`
 	UUID string `json:"uuid"`
+
+	Absent bool `json:"-"`
 }
 
 // Invitations manages the invitations of nodes and peers, whose secrets no status contains.
@@ -79,7 +81,8 @@ type Invitations interface {
 	// PeerID returns the id of the invitation of a peer with the given token.
 	PeerID(token string) string
 	List(ctx context.Context) ([]api.OpenInvitation, error)
-	Revoke(ctx context.Context, id string) error
+	Revoke(ctx context.Context, id string, dryRun bool) (kind string, _ error)
+	SetJoinSecret(ctx context.Context, secret string) (*api.Result, error)
 }
 
 // Service executes requests of the resource API. It is safe for concurrent use.

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"math/rand/v2"
 	"slices"
 	"time"
@@ -118,6 +119,15 @@ func (s Shelves) Retire(ctx context.Context, number int) (*api.Shelf, error) {
 		return x, nil
 	}
 	return nil, fail(api.CodeNotFound, "see clade shelf list", "there is no shelf %d", number)
+}
+
+// PreviewRetirement is the dry run of Retire.
+func (s Shelves) PreviewRetirement(ctx context.Context, number int) (*api.Result, error) {
+	if err := CheckShelf(number); err != nil {
+		return nil, err
+	}
+	return s.cluster.perform(ctx, &membership.ShelfRetire{Number: uint16(number)}, api.ActionOptions{DryRun: true},
+		fmt.Sprintf("Shelf %d gets no new volumes. Its volumes keep their addresses.", number))
 }
 
 // awaitSlot returns st, unless it has no free slot while a shelf is being added. Then it waits.

@@ -12,6 +12,7 @@ import (
 	"clade/cluster/core/wire"
 	"clade/cluster/refusal"
 	"clade/cluster/timetext"
+	"clade/membership"
 	"clade/raid/blockmap"
 )
 
@@ -234,12 +235,23 @@ func (s *Service) Export(ctx context.Context, volume, name string, spec api.Expo
 }
 
 // Unexport frees the slot of a snapshot. It succeeds if the snapshot is not exported.
-func (s *Service) Unexport(ctx context.Context, volume, name string) error {
+func (s *Service) Unexport(ctx context.Context, volume, name string, opt api.ActionOptions) (*api.Result, error) {
 	_, v, x, err := s.cluster.findSnapshot(ctx, s.cluster.about(volume).latest, volume, name)
-	if err == nil {
+	if err != nil {
+		return nil, err
+	}
+	result := newResult(opt.DryRun, fmt.Sprintf("Snapshot %s of volume %s is not exported.", x.Name, v.Name))
+	if export := first(v.Shown, func(e *report.ShownStatus) bool { return e.Snapshot == x.ID }); export != nil {
+		result.Effects[0] = fmt.Sprintf("Hosts can no longer read %s. Snapshot %s of volume %s is kept.",
+			export.Address, x.Name, v.Name)
+		if open := export.OpenOn(); len(open) > 0 {
+			result.Warnings = append(result.Warnings, "It may still be open on "+membership.ShortList(open)+".")
+		}
+	}
+	if !opt.DryRun {
 		_, err = s.cluster.askOwner(ctx, v, wire.SnapshotRequest{Op: wire.SnapshotHide, Name: x.Name, ID: x.ID})
 	}
-	return err
+	return result, err
 }
 
 // Schedule returns a volume's snapshot schedule.

@@ -2,6 +2,7 @@ package service
 
 import (
 	"context"
+	"fmt"
 	"time"
 
 	"clade/cluster/api"
@@ -48,7 +49,13 @@ func (s *Service) CreateToken(ctx context.Context, spec api.TokenSpec) (*api.New
 }
 
 // DeleteToken revokes a token.
-func (s *Service) DeleteToken(ctx context.Context, name string) error {
-	_, err := s.cluster.propose(ctx, &membership.TokenRevoke{Name: name})
-	return err
+func (s *Service) DeleteToken(ctx context.Context, name string, opt api.ActionOptions) (*api.Result, error) {
+	return s.cluster.perform(ctx, &membership.TokenRevoke{Name: name}, opt,
+		"Token "+name+" is revoked: everyone who uses it loses access immediately.")
+}
+
+// RevokeInvitation makes an invitation invalid.
+func (s *Service) RevokeInvitation(ctx context.Context, id string, opt api.ActionOptions) (*api.Result, error) {
+	kind, err := s.Invitations.Revoke(ctx, id, opt.DryRun)
+	return newResult(opt.DryRun, fmt.Sprintf("Invitation %s is revoked: no %s can redeem it.", id, kind)), err
 }

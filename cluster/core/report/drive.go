@@ -9,6 +9,7 @@ import (
 
 	"clade/cluster/core/wire"
 	"clade/membership"
+	"clade/raid"
 )
 
 // SmartStatus is what smartctl last said about a disk's drive.
@@ -92,4 +93,15 @@ func (d *DiskStatus) serialText() string {
 		return ""
 	}
 	return ", serial number " + d.Serial
+}
+
+// MissingDisks returns the disks that running nodes do not have open, for DiskAttach.Missing.
+func (s *Status) MissingDisks() (missing raid.DiskSet) {
+	for i := range s.Disks {
+		d := &s.Disks[i]
+		if ((d.State == "missing" && !d.Opening) || d.State == "failed") && membership.CapDiskSwap.At(s.FeatureLevel) {
+			missing = missing.With(d.ID)
+		}
+	}
+	return missing
 }

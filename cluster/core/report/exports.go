@@ -20,6 +20,16 @@ type ShownStatus struct {
 	Clients   []ClientStatus  `json:"clients"`
 }
 
+// OpenOn returns the MAC addresses of the hosts that have the export open.
+func (x *ShownStatus) OpenOn() (macs []string) {
+	for _, c := range x.Clients {
+		if c.Open && !c.Former {
+			macs = append(macs, c.MAC.String())
+		}
+	}
+	return macs
+}
+
 // shown returns the status of the volume's exported snapshots.
 func (v *KnownVolume) shown(at membership.Addresses, list []membership.Export) (out []ShownStatus) {
 	for i, x := range list {

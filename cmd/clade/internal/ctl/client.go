@@ -210,8 +210,8 @@ func ReadStatus(ctx context.Context, c *client.Client, volumes []string) (*repor
 	return s, c.Do(ctx, http.MethodGet, lowlevel.StatusOf(volumes...), nil, s)
 }
 
-// propose commits a command that has no route in the resource API. withoutRoute in
-// cmd/clade/routes_test.go has the reason for each.
+// propose commits a command that has no route in the resource API. New commands get an api.Op
+// instead: see docs/dev/decisions/0007-routes-are-not-generated.md.
 func (t *Target) propose(ctx context.Context, b membership.Body) error {
 	return t.request(func(c *client.Client) error { return sendProposal(ctx, c, b) })
 }

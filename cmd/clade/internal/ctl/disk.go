@@ -327,30 +327,15 @@ attach each disk on the machine that has it now.`,
 		RunE: about(env, findDisk, func(cmd *cobra.Command, args []string, s *report.LocalStatus,
 			d *report.DiskStatus) error {
 			if len(args) == 2 {
-				return attachPath(cmd, env, d, args[1], missingDisks(s))
+				return attachPath(cmd, env, d, args[1], s.MissingDisks())
 			}
-			if !slices.ContainsFunc(s.LocalDisks, func(x report.LocalDisk) bool { return x.UUID == d.UUID && x.State != "absent" }) {
-				return refusal.Fail(refusal.Refused, fmt.Sprintf("Say where it is: clade disk attach %d PATH", d.ID), "this node does not find disk %d", d.ID)
-			}
-			c := &membership.DiskAttach{Disk: d.ID, Node: s.Self, Gen: s.AttachGens[d.ID], Missing: missingDisks(s)}
-			if err := env.node.propose(cmd.Context(), c); err != nil {
+			if err := env.node.run(cmd.Context(), api.OpAttachDisk, nil, d.UUID); err != nil {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"disk": d.ID, "attached": true},
 				func(w io.Writer) { fmt.Fprintf(w, "disk %d now belongs to this node\n", d.ID) })
 		}),
 	}
-}
-
-// missingDisks returns the disks that running nodes do not have open, for DiskAttach.Missing.
-func missingDisks(s *report.LocalStatus) (missing raid.DiskSet) {
-	for i := range s.Disks {
-		d := &s.Disks[i]
-		if ((d.State == "missing" && !d.Opening) || d.State == "failed") && membership.CapDiskSwap.At(s.FeatureLevel) {
-			missing = missing.With(d.ID)
-		}
-	}
-	return missing
 }
 
 // attachPath attaches a disk whose path may be new to the node.
@@ -382,12 +367,9 @@ func diskDetachCommand(env *commandEnv) *cobra.Command {
 The disk is neither read nor written until you attach it again, to this node or another,
 with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		Args: cli.ExactArgs(1),
-		RunE: about(env, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
+		RunE: about(env, findDisk, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus,
 			d *report.DiskStatus) error {
-			effect := fmt.Sprintf("Disk %d (%s) is not used until it is attached again. %s",
-				d.ID, d.Place(), stopText(d.NeededBy))
-			c := &membership.DiskSetState{Disk: d.ID, Gen: s.AttachGens[d.ID], State: membership.DiskDetached}
-			if err := f.propose(cmd, env, c, effect); err != nil || f.dryRun {
+			if err := f.send(cmd, env, api.OpDetachDisk, d.UUID); err != nil || f.dryRun {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"disk": d.ID, "detached": true}, func(w io.Writer) {
@@ -398,21 +380,6 @@ with 'clade disk attach'. Volumes that depend on it stop until then.`,
 		}),
 	}
 	return f.add(cmd)
-}
-
-// stopsShown bounds how many volumes are named in a question.
-const stopsShown = 16
-
-// stopText says which volumes stand still without a disk.
-func stopText(volumes []string) string {
-	if len(volumes) == 0 {
-		return "No volume stops."
-	}
-	more := ""
-	if n := len(volumes) - stopsShown; n > 0 {
-		volumes, more = volumes[:stopsShown], fmt.Sprintf(" and %d more", n)
-	}
-	return fmt.Sprintf("These volumes STOP until then: %s%s.", strings.Join(volumes, ", "), more)
 }
 
 // The node erases only a removed disk's keys, and leaves its data.

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 func diskForgetCommand(env *commandEnv) *cobra.Command {
@@ -26,16 +26,9 @@ the recovered cluster does not know. When the disk returns, it keeps that data, 
 clade status reports it. This command deletes the orphaned data and nothing else.`,
 		Example: "  clade disk forget 3",
 		Args:    cli.ExactArgs(1),
-		RunE: about(env, findDisk, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
+		RunE: about(env, findDisk, func(cmd *cobra.Command, _ []string, _ *report.LocalStatus,
 			d *report.DiskStatus) error {
-			if len(d.Keeps) == 0 {
-				return refusal.Fail(refusal.Refused, "See what is wrong: clade status",
-					"disk %d has no orphaned data", d.ID)
-			}
-			effect := fmt.Sprintf("Disk %d (%s) may have the only copy of %s: it will be lost.",
-				d.ID, d.Place(), s.KeptText(d.Keeps))
-			c := &membership.DiskForget{Disk: d.ID, Gen: s.AttachGens[d.ID]}
-			if err := f.propose(cmd, env, c, effect); err != nil || f.dryRun {
+			if err := f.send(cmd, env, api.OpForgetDisk, d.UUID); err != nil || f.dryRun {
 				return err
 			}
 			if err := awaitForgotten(cmd.Context(), env.node, d); err != nil {

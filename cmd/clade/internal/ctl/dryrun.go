@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -18,6 +19,13 @@ func (env *commandEnv) dryRun(cmd *cobra.Command, request func(*client.Client) (
 		return err
 	}
 	return env.out.dryRun(cmd, planned)
+}
+
+// preview prints the dry run of an operation that takes api.ActionOptions.
+func (env *commandEnv) preview(cmd *cobra.Command, op api.Op, names ...string) error {
+	return env.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
+		return c.Run(cmd.Context(), op, api.ActionOptions{DryRun: true}, nil, names...)
+	})
 }
 
 // joinDryRuns makes one result of the dry runs for several objects.
@@ -50,19 +58,15 @@ func (f *confirmation) ask(cmd *cobra.Command, env *commandEnv, c membership.Bod
 	return cli.Confirm(cmd, false, "%s", effect)
 }
 
-// propose has the effect of a command confirmed, and proposes the command. In a dry run, the node
-// only checks it.
-func (f *confirmation) propose(cmd *cobra.Command, env *commandEnv, c membership.Body, effect string) error {
-	if f.dryRun {
-		return env.rehearse(cmd, c, effect)
-	}
-	if err := f.ask(cmd, env, c, effect); err != nil {
-		return err
-	}
-	return env.node.propose(cmd.Context(), c)
+// send is request for an operation, whose dry run words the question.
+func (f *confirmation) send(cmd *cobra.Command, env *commandEnv, op api.Op, name string) error {
+	return f.request(cmd, env, "", func(c *client.Client, opt api.ActionOptions) (*api.Result, error) {
+		return c.Run(cmd.Context(), op, opt, nil, name)
+	})
 }
 
-// request is propose for a request of the resource API. The question has the dry run's warnings.
+// request has a change confirmed, and sends it, or only prints its dry run. The question gets the
+// dry run's warnings.
 func (f *confirmation) request(cmd *cobra.Command, env *commandEnv, question string,
 	send func(*client.Client, api.ActionOptions) (*api.Result, error)) error {
 	run := func(dryRun bool) (*api.Result, error) {
@@ -78,6 +82,7 @@ func (f *confirmation) request(cmd *cobra.Command, env *commandEnv, question str
 		if f.dryRun {
 			return env.out.dryRun(cmd, planned)
 		}
+		question = cmp.Or(question, strings.Join(planned.Effects, " "))
 		question = strings.Join(append([]string{question}, planned.Warnings...), " ")
 		if err := cli.Confirm(cmd, false, "%s", question); err != nil {
 			return err

@@ -9,7 +9,6 @@ import (
 
 	"clade/cluster/api"
 	"clade/cluster/client"
-	"clade/cluster/refusal"
 	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
 	"clade/membership"
@@ -45,12 +44,9 @@ func NewInvitationCommand() *cobra.Command {
 		Use: "revoke ID", Short: "Revoke an invitation", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dryRun {
-				return rehearseRevocation(cmd, env, args[0])
+				return env.preview(cmd, api.OpRevokeInvite, args[0])
 			}
-			err := env.node.do(func(c *client.Client) error {
-				return c.RevokeInvitation(cmd.Context(), args[0])
-			})
-			if err != nil {
+			if err := env.node.run(cmd.Context(), api.OpRevokeInvite, nil, args[0]); err != nil {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"id": args[0], "revoked": true}, func(w io.Writer) {
@@ -61,19 +57,4 @@ func NewInvitationCommand() *cobra.Command {
 	return cli.ExitByCode(env.group(&cobra.Command{
 		Use: "invitation", Short: "List and revoke the tokens of 'node invite' and 'peer invite'",
 	}, list, cli.WithDryRun(&dryRun, revoke)))
-}
-
-func rehearseRevocation(cmd *cobra.Command, env *commandEnv, id string) error {
-	open, err := ask(env.node, func(c *client.Client) ([]api.OpenInvitation, error) {
-		return c.Invitations(cmd.Context())
-	})
-	if err != nil {
-		return err
-	}
-	for _, i := range open {
-		if i.ID == id {
-			return env.out.effects(cmd, fmt.Sprintf("Invitation %s is revoked: no %s can redeem it.", id, i.Kind))
-		}
-	}
-	return refusal.Refuse(refusal.NotFound, "See: clade invitation list", "there is no open invitation %.40q", id)
 }

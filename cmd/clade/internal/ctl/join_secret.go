@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/local/datadir"
 	"clade/cluster/mesh/secure"
 	"clade/cluster/refusal"
-	"clade/cluster/setup"
 	"clade/cmd/clade/internal/cli"
 )
 
@@ -21,11 +21,15 @@ func JoinSecretFlag(cmd *cobra.Command, path *string) {
 }
 
 // ReadJoinSecret reads the file of --secret-file. Without the flag, the secret is zero.
-func ReadJoinSecret(cmd *cobra.Command, path string) (secret secure.Secret, err error) {
-	var text string
+func ReadJoinSecret(cmd *cobra.Command, path string) (secure.Secret, error) {
+	secret, _, err := readJoinSecret(cmd, path)
+	return secret, err
+}
+
+func readJoinSecret(cmd *cobra.Command, path string) (secret secure.Secret, text string, err error) {
 	switch {
 	case !cmd.Flags().Changed(secretFlag):
-		return secret, nil
+		return secret, text, nil
 	case path == cli.StandardStream:
 		text, err = datadir.SecretFrom(cmd.InOrStdin())
 	default:
@@ -35,19 +39,19 @@ func ReadJoinSecret(cmd *cobra.Command, path string) (secret secure.Secret, err 
 		secret, err = secure.ParseJoinSecret(text)
 	}
 	if err != nil {
-		return secret, refusal.Fail(refusal.Usage, "To generate one: head -c 32 /dev/urandom | base64 > join.secret",
-			"--secret-file: %w", err)
+		return secret, "", refusal.Fail(refusal.Usage,
+			"To generate one: head -c 32 /dev/urandom | base64 > join.secret", "--secret-file: %w", err)
 	}
-	return secret, nil
+	return secret, text, nil
 }
 
 // setJoinSecret is 'node invite --secret-file'. addr is the cluster address of a member.
 func setJoinSecret(cmd *cobra.Command, env *commandEnv, path, addr string) error {
-	secret, err := ReadJoinSecret(cmd, path)
+	_, text, err := readJoinSecret(cmd, path)
 	if err != nil {
 		return err
 	}
-	if err := env.node.propose(cmd.Context(), setup.JoinSecretInvite(secret)); err != nil {
+	if err := env.node.run(cmd.Context(), api.OpSetJoinSecret, api.JoinSecretSpec{Secret: text}); err != nil {
 		return err
 	}
 	command := refusal.Command("join", addr, "--secret-file", path)

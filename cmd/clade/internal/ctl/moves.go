@@ -10,6 +10,8 @@ import (
 	"github.com/jedib0t/go-pretty/v6/table"
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/poll"
 	"clade/cluster/refusal"
@@ -24,7 +26,7 @@ type movesResult struct {
 }
 
 func movesOf(s *report.LocalStatus) movesResult {
-	return movesResult{s.Moving, append([]report.Move{}, s.Moves...)} // a node of a former release has none
+	return movesResult{s.Moving, append([]report.Move{}, s.Moves...)}
 }
 
 // NewMovesCommand returns 'clade migration'.
@@ -41,12 +43,12 @@ func NewMovesCommand() *cobra.Command {
 	})
 	yes, no := true, false
 	pause := setMovingCommand(env, "pause", "Pause all migrations until 'clade migration resume', even across restarts",
-		&membership.SetMoving{Stopped: &yes, Fast: &no},
+		api.MigrationsUpdate{Paused: &yes, Fast: &no},
 		"all migrations are paused, and keep their progress; to continue: clade migration resume")
 	resume := setMovingCommand(env, "resume", "Run migrations at normal priority, below host I/O",
-		&membership.SetMoving{Stopped: &no, Fast: &no}, "migrations run at normal priority, below host I/O")
+		api.MigrationsUpdate{Paused: &no, Fast: &no}, "migrations run at normal priority, below host I/O")
 	fast := setMovingCommand(env, "fast", "Run the current migrations at full speed, at the expense of host I/O",
-		&membership.SetMoving{Stopped: &no, Fast: &yes}, fastText)
+		api.MigrationsUpdate{Paused: &no, Fast: &yes}, fastText)
 	pause.Aliases, resume.Aliases = []string{"stop"}, []string{"go"}
 	cmd := env.group(&cobra.Command{
 		Use: "migration", Aliases: []string{"migrations", "moves"},
@@ -68,11 +70,11 @@ see 'clade migration priority'.`,
 const fastText = "the current migrations run at full speed, which slows hosts down; " +
 	"to give hosts priority again: clade migration resume"
 
-func setMovingCommand(env *commandEnv, use, short string, c *membership.SetMoving, done string) *cobra.Command {
+func setMovingCommand(env *commandEnv, use, short string, change api.MigrationsUpdate, done string) *cobra.Command {
 	return &cobra.Command{
 		Use: use, Short: short, Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := env.node.propose(cmd.Context(), c); err != nil {
+			if err := env.node.run(cmd.Context(), api.OpUpdateMigrations, change); err != nil {
 				return err
 			}
 			s, err := env.node.Status(cmd.Context())
@@ -98,6 +100,9 @@ func NewSpreadCommand() *cobra.Command {
 	on := &cobra.Command{
 		Use: "on", Short: "Turn automatic rebalancing on, and start now", Args: cli.Args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			f.request = func(c *client.Client, opt api.ActionOptions) error {
+				return errorOf(c.Run(cmd.Context(), api.OpUpdateMigrations, opt, api.MigrationsUpdate{Rebalance: &yes}))
+			}
 			return f.run(cmd, env, &membership.SetMoving{Rebalance: &yes},
 				func(m *report.Move) bool { return m.Reason == report.MoveSpread },
 				"automatic rebalancing is on")
@@ -118,7 +123,7 @@ Rebalancing is on in new clusters. It may be off in upgraded ones, which do not 
 pinned volumes: pin those first, with 'clade volume migrate VOLUME --disks DISKS'.`,
 		Example: "  clade rebalance on --dry-run\n  clade rebalance off",
 	}, on, setMovingCommand(env, "off", "Turn automatic rebalancing off; new disks get only new data",
-		&membership.SetMoving{Rebalance: &no}, "automatic rebalancing is off; migrated data stays where it is"))
+		api.MigrationsUpdate{Rebalance: &no}, "automatic rebalancing is off; migrated data stays where it is"))
 	cmd.RunE = withStatus(env, func(cmd *cobra.Command, s *report.LocalStatus) error {
 		return env.out.print(cmd, movesOf(s), func(w io.Writer) {
 			if s.Moving.Held {

@@ -23,7 +23,7 @@ type moveFlags struct {
 	dryRun, undo, yes bool
 
 	warning string // ends the plan, so that it is read before the command is confirmed
-	// request takes the place of the planned command, if the resource API has a route for it.
+	// request makes the change. The Raft command only serves to list its migrations beforehand.
 	request func(*client.Client, api.ActionOptions) error
 }
 
@@ -43,7 +43,8 @@ type begun struct {
 	Moves  []report.Move `json:"moves"` // those that it begins, with their ways
 }
 
-// run plans a command, proposes it unless this is a dry run, and says what moves. its picks the command's moves; done says what holds from now on.
+// run plans a command, sends the request unless this is a dry run, and says what moves. its picks
+// the command's migrations; done says what holds from now on.
 func (f *moveFlags) run(cmd *cobra.Command, env *commandEnv, c membership.Body, its func(*report.Move) bool,
 	done string) error {
 	out, err := f.begin(cmd, env.node, c, its, done)
@@ -81,7 +82,7 @@ func (f *moveFlags) begin(cmd *cobra.Command, t *Target, c membership.Body, its 
 	}
 	// Nothing is lost, and it can be taken back: so scripts need no --yes.
 	if atTerminal(cmd.InOrStdin()) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
-		if f.request != nil && !f.undo { // the answer holds for the dry run of the same request
+		if !f.undo { // the answer holds for the dry run of the same request
 			if err := send(true); err != nil {
 				return outcome{}, err
 			}
@@ -91,12 +92,7 @@ func (f *moveFlags) begin(cmd *cobra.Command, t *Target, c membership.Body, its 
 		}
 		plan.Reset()
 	}
-	if f.request != nil {
-		err = send(false)
-	} else {
-		err = t.propose(cmd.Context(), c)
-	}
-	if err != nil {
+	if err := send(false); err != nil {
 		return outcome{}, err
 	}
 	if slices.ContainsFunc(out.Moves, func(m report.Move) bool { return m.TotalMiB != m.DoneMiB }) {

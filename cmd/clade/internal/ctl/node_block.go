@@ -1,17 +1,16 @@
 package ctl
 
 import (
-	"crypto/rand"
 	"fmt"
 	"io"
 	"strings"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 func nodeBlockCommand(env *commandEnv) *cobra.Command {
@@ -30,14 +29,7 @@ The node stays in the list, and its disks count as failed, until you replace the
 		Args: cli.ExactArgs(1),
 		RunE: about(env, findNode, func(cmd *cobra.Command, _ []string, s *report.LocalStatus,
 			n *report.NodeStatus) error {
-			if n.ID == s.Self {
-				return refusal.Fail(refusal.Refused, "Ask another node: --dir, --api.", "node %s is the one that answers", n.Name)
-			}
-			effect := fmt.Sprintf("The machine of node %s and its disks are locked out of cluster %s permanently.",
-				n.Name, s.Name)
-			key := &membership.NodeKey{Node: n.ID}
-			_, _ = rand.Read(key.Public[:]) // never fails; no private key belongs to it
-			if err := f.propose(cmd, env, key, effect); err != nil || f.dryRun {
+			if err := f.send(cmd, env, api.OpBlockNode, n.Name); err != nil || f.dryRun {
 				return err
 			}
 			out, what := map[string]any{"node": n.Name, "blocked": true}, "the machine of node "

@@ -4,17 +4,15 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"slices"
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
+	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/cluster/local/config"
 	"clade/cluster/refusal"
-	"clade/cluster/setup"
 	"clade/cluster/timetext"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // answeringNode returns the node that answers.
@@ -53,20 +51,14 @@ admits any number of machines, through any node, until 'clade invitation revoke'
 			if cmd.Flags().Changed(secretFlag) {
 				return setJoinSecret(cmd, env, secretFile, self.Addr)
 			}
-			out := map[string]any{"token": self.Addr, "command": refusal.Command("join", self.Addr)}
-			note := "Any machine can join until the upgrade of this cluster is finished: clade upgrade finish"
-			if self.PublicKey != (membership.PublicKey{}) { // older nodes have no route for invitations
-				token, c, err := setup.NewInvite(tokenAddresses(cmd.Context(), env.node, self), self.PublicKey)
-				if err != nil {
-					return err
-				}
-				if err := env.node.propose(cmd.Context(), c); err != nil {
-					return err
-				}
-				out = map[string]any{"token": token, "command": refusal.Command("join", token), "until_ms": c.UntilMs}
-				note = "Run this on the new machine. It works once, until " +
-					timetext.Local(c.UntilMs) + "."
+			x, err := ask(env.node, func(c *client.Client) (*api.Invitation, error) {
+				return c.InviteNode(cmd.Context())
+			})
+			if err != nil {
+				return err
 			}
+			out := map[string]any{"token": x.Token, "command": x.Command, "until_ms": x.ExpiresMs}
+			note := "Run this on the new machine. It works once, until " + timetext.Local(x.ExpiresMs) + "."
 			if self.Rack != "" {
 				note += "\nThis cluster has racks, so add the machine's: --rack NAME"
 			}
@@ -78,16 +70,6 @@ admits any number of machines, through any node, until 'clade invitation revoke'
 	}
 	JoinSecretFlag(cmd, &secretFile)
 	return cmd
-}
-
-// tokenAddresses knows a node's other addresses only on its own machine.
-func tokenAddresses(ctx context.Context, t *Target, self *report.NodeStatus) string {
-	s, err := t.Status(ctx)
-	if err != nil || t.addr != "" {
-		return self.Addr
-	}
-	nodes := slices.DeleteFunc(s.Nodes, func(n report.NodeStatus) bool { return n.Witness })
-	return config.LoadWitnessDoor(t.Dir).TokenAddresses(self.Addr, len(nodes))
 }
 
 func nodeRekeyCommand(env *commandEnv) *cobra.Command {
@@ -105,7 +87,7 @@ immediately.`,
 			if err != nil {
 				return err
 			}
-			if err := env.node.propose(cmd.Context(), &membership.NodeKey{Node: self.ID}); err != nil {
+			if err := env.node.run(cmd.Context(), api.OpRekeyNode, nil, self.Name); err != nil {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"node": self.Name, "rekeyed": true}, func(w io.Writer) {

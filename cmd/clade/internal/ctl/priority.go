@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"clade/cluster/api"
 	"clade/cluster/refusal"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 	"clade/raid"
 )
 
@@ -43,12 +43,12 @@ whole cluster until it is changed.`,
 			var chosen raid.RebuildPriority
 			if len(args) == 1 {
 				chosen = raid.RebuildPriority(args[0])
-				c := &membership.SetRebuildPriority{Priority: chosen}
-				if c.Valid() != nil {
+				if priorityTexts[chosen] == "" {
 					return refusal.Fail(refusal.Usage, "Choose hosts, balanced or redundancy.",
 						"unknown priority %.40q", chosen)
 				}
-				if err := env.node.propose(cmd.Context(), c); err != nil {
+				change := api.MigrationsUpdate{Priority: args[0]}
+				if err := env.node.run(cmd.Context(), api.OpUpdateMigrations, change); err != nil {
 					return err
 				}
 			}

@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"context"
 	"errors"
 	"io"
 
@@ -48,6 +49,11 @@ func ask[T any](t *Target, request func(*client.Client) (T, error)) (out T, _ er
 		return err
 	})
 	return out, err
+}
+
+// run sends an operation about the named objects.
+func (t *Target) run(ctx context.Context, op api.Op, body any, names ...string) error {
+	return t.do(func(c *client.Client) error { return errorOf(c.Run(ctx, op, nil, body, names...)) })
 }
 
 // show sends one request, and prints its response: as JSON, or with text.

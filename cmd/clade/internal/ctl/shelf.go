@@ -208,8 +208,9 @@ For a shelf that is still being searched for, this cancels the search.`,
 				return err
 			}
 			if dryRun {
-				return env.rehearse(cmd, &membership.ShelfRetire{Number: uint16(number)},
-					fmt.Sprintf("Shelf %d gets no new volumes. Its volumes keep their addresses.", number))
+				return env.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
+					return c.Run(cmd.Context(), api.OpPreviewShelfRetirement, nil, nil, fmt.Sprint(number))
+				})
 			}
 			return show(cmd, env, printShelf, func(c *client.Client) (*api.Shelf, error) {
 				return c.Shelves().Retire(cmd.Context(), number)

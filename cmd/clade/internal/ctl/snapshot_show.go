@@ -3,14 +3,12 @@ package ctl
 import (
 	"fmt"
 	"io"
-	"slices"
 	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"clade/cluster/api"
-	"clade/cluster/client"
 	"clade/cluster/core/report"
 	"clade/cluster/core/volref"
 	"clade/cluster/refusal"
@@ -123,11 +121,9 @@ slot until it has closed the device, even after the slot has been reused.`,
 				return err
 			}
 			if dryRun {
-				return rehearseUnexport(cmd, env, v, x)
+				return env.preview(cmd, api.OpUnexport, byID(v), x.Snapshot)
 			}
-			if err := env.node.do(func(c *client.Client) error {
-				return c.Unexport(ctx, byID(v), x.Snapshot)
-			}); err != nil {
+			if err := env.node.run(ctx, api.OpUnexport, nil, byID(v), x.Snapshot); err != nil {
 				return err
 			}
 			if _, err := env.node.WaitFor(ctx, appliedMax, func(s *report.LocalStatus) bool {
@@ -136,7 +132,7 @@ slot until it has closed the device, even after the slot has been reused.`,
 			}); err != nil {
 				return err
 			}
-			if open := openOn(x); len(open) > 0 {
+			if open := x.OpenOn(); len(open) > 0 {
 				fmt.Fprintf(cmd.ErrOrStderr(), "%s may still have %s open, and gets no answers from it until it has closed it\n", cli.SomeMACs(open), x.Address)
 			}
 			result := map[string]any{"address": x.Address, "volume": v.Address, "name": x.Name, "hidden": true}
@@ -146,24 +142,6 @@ slot until it has closed the device, even after the slot has been reused.`,
 				})
 		},
 	})
-}
-
-// rehearseUnexport checks that the volume's owner answers.
-func rehearseUnexport(cmd *cobra.Command, env *commandEnv, v *report.VolumeStatus, x *report.ShownStatus) error {
-	if _, err := env.node.snapshots().list(cmd.Context(), v); err != nil {
-		return err
-	}
-	effect := fmt.Sprintf("Hosts can no longer read %s. Snapshot %s is kept.", x.Address, namedSnapshot(v, x.Name))
-	if open := openOn(x); len(open) > 0 {
-		effect += " It may still be open on " + cli.SomeMACs(open) + "."
-	}
-	return env.out.effects(cmd, effect)
-}
-
-// openOn returns the hosts that have a shown snapshot open.
-func openOn(x *report.ShownStatus) []string {
-	open := slices.DeleteFunc(slices.Clone(x.Clients), func(c report.ClientStatus) bool { return !c.Open || c.Former })
-	return cli.Texts(open, func(c report.ClientStatus) string { return c.MAC.String() })
 }
 
 // printShown names the slots that snapshots have.

@@ -159,12 +159,9 @@ func tokenRevokeCommand(env *commandEnv) *cobra.Command {
 		Short: "Revoke a token immediately, on all nodes", Args: cli.ExactArgs(1),
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if dryRun {
-				return env.rehearse(cmd, &membership.TokenRevoke{Name: args[0]},
-					"Token "+args[0]+" is revoked: everyone who uses it loses access immediately.")
+				return env.preview(cmd, api.OpRevokeToken, args[0])
 			}
-			if err := env.node.do(func(c *client.Client) error {
-				return c.DeleteToken(cmd.Context(), args[0])
-			}); err != nil {
+			if err := env.node.run(cmd.Context(), api.OpRevokeToken, nil, args[0]); err != nil {
 				return err
 			}
 			return env.out.print(cmd, map[string]any{"name": args[0], "revoked": true}, func(w io.Writer) {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"clade/cluster/admin/service"
 	"clade/cluster/api"
 	"clade/cluster/client"
 	"clade/cluster/core/report"
@@ -22,12 +21,13 @@ them first. If the volume has NVMe/TCP hosts, this also ends an AoE reservation,
 excludes them all. For other AoE reservations, see 'clade initiator reserve'.`
 
 func volumeClearReservationCommand(env *commandEnv) *cobra.Command {
-	var dryRun bool
 	var opt api.ClearReservationOptions
 	run := func(cmd *cobra.Command, _ []string, _ *report.LocalStatus, v *report.VolumeStatus) error {
 		ctx := cmd.Context()
-		if dryRun {
-			return rehearseClearReservation(cmd, env, v, opt.Force)
+		if opt.DryRun {
+			return env.dryRun(cmd, func(c *client.Client) (*api.Result, error) {
+				return c.Run(ctx, api.OpClearReservation, opt, nil, byID(v))
+			})
 		}
 		err := env.node.request(func(c *client.Client) error { return c.ClearReservation(ctx, byID(v), opt) })
 		if err != nil {
@@ -54,22 +54,7 @@ func volumeClearReservationCommand(env *commandEnv) *cobra.Command {
 		Args: cli.ExactArgs(1), RunE: about(env, findVolume, run),
 	}
 	cmd.Flags().BoolVar(&opt.Force, "force", false, "confirm that fenced hosts may write again")
-	return cli.ExitByCode(cli.WithDryRun(&dryRun, cmd))
-}
-
-func rehearseClearReservation(cmd *cobra.Command, env *commandEnv, v *report.VolumeStatus, force bool) error {
-	if err := service.CheckUnreserved(v); err != nil && !force {
-		return env.node.explain(err)
-	}
-	effects := []string{"Volume " + named(v) + " is left without an NVMe reservation and registrants."}
-	if r := v.Reservation; r != nil && len(r.Fenced) > 0 {
-		effects = append(effects, "These fenced hosts can write again: "+strings.Join(r.Fenced, ", ")+".")
-	}
-	c := service.ClearCommand(v)
-	if len(c.AoE) > 0 {
-		effects = append(effects, fmt.Sprintf("The AoE reservation for %v ends.", c.AoE))
-	}
-	return env.rehearse(cmd, c, effects...)
+	return cli.ExitByCode(cli.WithDryRun(&opt.DryRun, cmd))
 }
 
 func printReservation(line fieldPrinter, r *api.Reservation) {

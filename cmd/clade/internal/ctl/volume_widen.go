@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"clade/aoe"
+	"clade/cluster/api"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 func volumeWidenCommand(env *commandEnv) *cobra.Command {
@@ -32,7 +32,7 @@ automatically. The number cannot be reduced, because initiators never forget an 
 			if err != nil {
 				return err
 			}
-			if err := env.node.propose(cmd.Context(), &membership.Widen{Vol: v.ID, MACs: macs}); err != nil {
+			if err := env.node.run(cmd.Context(), api.OpWiden, api.WidenSpec{MACs: macs}, byID(v)); err != nil {
 				return err
 			}
 			if v, err = env.node.volumes().changed(cmd.Context(), v); err != nil {
