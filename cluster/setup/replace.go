@@ -102,13 +102,9 @@ func (p *Prepared) warnOfDuties(opt *JoinOptions, cluster *mesh.Joined) {
 	if _, err := os.Stat(filepath.Join(opt.Dir, keptConfigFile)); err == nil {
 		return
 	}
-	duties, had := cluster.Predecessor.Duties, "had"
-	if !membership.CapDuties.At(cluster.FeatureLevel) {
-		duties, had = membership.AllDuties, "may have had"
-	}
-	if lost := duties &^ opt.Config.Duties(); lost != 0 {
-		p.warn("the replaced node %s these settings, which this one lacks: %s. Set them in %s, and restart the node",
-			had, strings.Join(lost.Keys(), ", "), filepath.Join(opt.Dir, datadir.ConfigFile))
+	if lost := cluster.Predecessor.Duties &^ opt.Config.Duties(); lost != 0 {
+		p.warn("the replaced node had these settings, which this one lacks: %s. Set them in %s, and restart the node",
+			strings.Join(lost.Keys(), ", "), filepath.Join(opt.Dir, datadir.ConfigFile))
 	}
 }
 

@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"clade/cluster/api"
-	"clade/membership"
 )
 
 // scanWait is how long a node may take to list its devices. The web UI waits 10 s for an answer.
@@ -29,8 +28,6 @@ func DiskCandidates(ctx context.Context, s *Service) (*api.DiskCandidates, error
 		case n.Witness || n.Retiring:
 		case n.State == "down" && n.ID != st.Cluster.Self:
 			errs[i] = errors.New("the node is down")
-		case !membership.CapDiskHardware.At(n.MaxFeature):
-			errs[i] = errors.New("it runs an older release, which does not list them")
 		default:
 			scans.Go(func() { found[i], errs[i] = s.node.BlankDevices(ctx, n.ID) })
 		}

@@ -82,7 +82,7 @@ func (s *Service) Disk(ctx context.Context, id string) (*api.Disk, error) {
 	return new(st.diskOf(d)), nil
 }
 
-// diskRequest leaves Node empty for a device of this node, because older releases lack the key.
+// diskRequest leaves Node empty for a device of this node.
 func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 	if !strings.HasPrefix(spec.Path, "/") {
 		return DiskRequest{}, invalid("disk path %.300q is not absolute", spec.Path)

@@ -184,7 +184,7 @@ func (s *Service) knownOperation(ctx context.Context, id string) (*api.Operation
 
 // neverExisted tells an unknown disk or node from one that its operation has removed.
 func neverExisted(state *membership.State, kind string, subject uint64) bool {
-	if state.NextNode == 0 { // the metadata of an older node is known only in part
+	if state.NextNode == 0 { // this node has no metadata yet
 		return false
 	}
 	switch kind {

@@ -149,7 +149,7 @@ type promotion struct {
 // choosePoint finds the snapshot of a forced promotion. A group's members choose their own set, at
 // the moment of the promotion.
 func (r *Replication) choosePoint(ctx context.Context, p *promotion, before time.Time) (err error) {
-	// Owners of earlier releases list no history. That must not prevent a failover.
+	// A history that cannot be listed must not prevent a failover.
 	p.history, err = r.links.History(ctx, p.it.id)
 	if !before.IsZero() {
 		if err == nil {

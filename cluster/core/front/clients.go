@@ -86,11 +86,6 @@ type slotClients struct {
 }
 
 // Clients holds the hosts that use the volumes of each slot, or did.
-//
-// A host closes a volume with an IDENTIFY that only the volume's owner hears. Earlier releases do
-// not pass it on, so a node may take a host for one that has a deleted volume open, though it has
-// mounted the new one from such an owner. So no host is refused before the upgrade is finished, and
-// nothing that was noted until then counts afterwards.
 type Clients struct {
 	slots slotTable[slotClients]
 	vols  *slotTable[*Volume] // by slot: those that are there now

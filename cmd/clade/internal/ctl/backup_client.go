@@ -61,9 +61,6 @@ func (bc backupClient) endSeries(ctx context.Context, row *api.BackupSeries, dry
 	result, err := ask(bc.node, func(c *client.Client) (*api.Result, error) {
 		return c.Backups().SetSchedule(ctx, off, api.ActionOptions{DryRun: dryRun})
 	})
-	if err == nil && result.Blockers == nil { // an older node does not tell them apart
-		result.Blockers = result.Warnings
-	}
 	if err == nil && len(result.Blockers) > 0 {
 		return refusal.Refuse(refusal.InUse, result.Blockers[0], "the series of %s cannot end", subjectText(row))
 	}

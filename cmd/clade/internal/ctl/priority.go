@@ -56,7 +56,7 @@ whole cluster until it is changed.`,
 			if err != nil {
 				return err
 			}
-			// The status may lag behind the command, and a node of an older release reports none.
+			// The status may lag behind the command.
 			p := cmp.Or(chosen, s.Moving.Priority, raid.PriorityBalanced)
 			s.Moving.Priority = p
 			return env.out.print(cmd, movesOf(s), func(w io.Writer) {

@@ -9,9 +9,7 @@ import (
 
 	"clade/cluster/local/config"
 	"clade/cluster/mesh"
-	"clade/cluster/resolve"
 	"clade/cmd/clade/internal/cli"
-	"clade/membership"
 )
 
 // followCluster gives a node that joins a cluster without a SAN the default --san none.
@@ -23,12 +21,11 @@ func (f *nodeFlags) followCluster(cluster *mesh.Joined) {
 	if cluster.Predecessor != nil {
 		f.joins.inherited = cluster.Predecessor.NVMe.List()
 	}
-	f.joins.needsIP = len(cluster.Members) > 0 && !membership.CapNamedListeners.At(cluster.FeatureLevel)
 }
 
 // defaultListener has a node without a SAN serve NVMe/TCP on its cluster address, because no host
 // could use the node otherwise. Nodes that share an address get consecutive ports.
-func (f *nodeFlags) defaultListener(cmd *cobra.Command) (err error) {
+func (f *nodeFlags) defaultListener(cmd *cobra.Command) error {
 	if !f.transports.withoutSAN() || f.witness || len(f.transports.nvme) > 0 {
 		return nil
 	}
@@ -47,13 +44,7 @@ func (f *nodeFlags) defaultListener(cmd *cobra.Command) (err error) {
 		if host == "" || net.ParseIP(host).IsUnspecified() {
 			continue
 		}
-		listener := net.JoinHostPort(host, strconv.Itoa(port))
-		if f.joins.needsIP {
-			if listener, err = resolve.Own(cmd.Context(), listener, resolve.ForHosts); err != nil {
-				return err
-			}
-		}
-		f.transports.nvme = []string{listener}
+		f.transports.nvme = []string{net.JoinHostPort(host, strconv.Itoa(port))}
 		return nil
 	}
 	return cli.WrongUsage(cmd, "%q has no IP address to serve NVMe/TCP on: give --nvme IP:4420, or --nvme none",

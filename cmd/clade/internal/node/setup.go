@@ -57,7 +57,6 @@ type joinTarget struct {
 	addr    string      // of a member, or a token
 	peers   []string    // instead of addr
 	members []mesh.Peer // once the cluster has answered
-	needsIP bool        // the node may be downgraded to a release without names in nvme.listen
 
 	replace   bool
 	replaceID uint64
