@@ -17,11 +17,11 @@ import (
 	"clade/cluster/admin/service"
 )
 
-var rewriteRoutes = flag.Bool("rewrite", false, "regenerate the table of routes in docs/reference/routes.md")
+var rewriteRoutes = flag.Bool("rewrite", false, "regenerate the table of routes in docs/reference/api.md")
 
 const (
 	apiPage    = "../../docs/operate/admin-api.md"
-	routesPage = "../../docs/reference/routes.md"
+	routesPage = "../../docs/reference/api.md"
 )
 
 // description is the part of an OpenAPI description that the table of routes shows.
