@@ -57,6 +57,6 @@ func TestPlacementsAfterARecovery(t *testing.T) {
 	for _, seed := range []uint64{10000100590, 10000100858} {
 		total.run(t, seed, options{})
 	}
-	total.run(t, 10000100026, options{features: featRecover | featSnap, only: true})
+	total.run(t, 10000100073, options{features: featRecover | featSnap, only: true})
 	total.expect(t, "cluster recovered again", "pool grown without a disk")
 }
