@@ -201,7 +201,16 @@ func (d *hostDisk) mayBeHalfFilled(x store.Damage) bool {
 	if i < 0 || (x.Place != "block" && x.Place != "page") {
 		return false
 	}
-	return !volumes[i].Data.InSync().Has(d.id)
+	return !volumes[i].Data.InSync().Has(d.id) || (d.restored && d.listsItselfAsStale(x.Volume))
+}
+
+// listsItselfAsStale reports whether the disk's own in-sync list omits the disk. An image that was
+// taken during a resync is half filled, although Raft knows that the resync has ended since.
+func (d *hostDisk) listsItselfAsStale(vol raid.VolumeID) bool {
+	found, err := store.ReadSurvey(d.dev)
+	return err == nil && slices.ContainsFunc(found.Volumes, func(v store.VolumeFound) bool {
+		return v.ID == vol && v.InSyncList != nil && !v.InSyncList.In.Has(d.id)
+	})
 }
 
 // rotWithin is the part of an area in which sectors rot: shards are allocated from the front, so data is there. The journal is used all round.
