@@ -12,12 +12,13 @@ type change struct {
 	items  []item   // of the write that is being translated
 	said   []uint64 // blocks of the map that say where zeros are
 
-	ordered bool // see raid.IO
+	ordered  bool // see raid.IO
+	uncached int  // likewise
 }
 
 func (c *change) begin() {
 	c.no++
-	c.ordered = false
+	c.ordered, c.uncached = false, 0
 	clear(c.blocks)
 	clear(c.data)
 	c.blocks, c.data, c.pieces = c.blocks[:0], c.data[:0], c.pieces[:0]
@@ -90,7 +91,7 @@ func (m *Map) handChange(o *op) {
 	}
 	io := c.request(fx)
 	io.Data = fx.concat(io.Bytes, c.data...)
-	o.base, io.Base, io.Ordered = true, true, c.ordered
+	o.base, io.Base, io.Ordered, io.Uncached = true, true, c.ordered, c.uncached
 	io.Fresh, io.Admitted = o.fresh, m.justAdmitted(o)
 	m.hand(Write, o, io)
 }

@@ -291,7 +291,7 @@ func TestFlatteningASparseParent(t *testing.T) {
 	}
 	c := newCloned(t, size, data)
 	free := c.m.Space().Free
-	for range 10 {
+	for range 500 / fullShape.stepCopies {
 		c.ask(c.m.Clone.Flatten)
 	}
 	if r := c.ask(c.m.Clone.CancelFlatten); r.Err != nil || !r.More || c.m.Space().Free == free {

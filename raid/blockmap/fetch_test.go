@@ -240,16 +240,17 @@ func TestAQueryForRangesIsNotJoinedToAFetchOfData(t *testing.T) {
 	expect(t, "idle while they are unanswered", c.m.Idle(), false)
 }
 
-func TestAFlattenStepNeedsOnlyTheReplyForItsOwnBlocks(t *testing.T) {
+func TestAFlattenStepCopiesAllBlocksBeforeALostOne(t *testing.T) {
 	for name, meanwhile := range map[string]func(*cloned){
 		"a host reads the same": func(c *cloned) { c.start(0, nil) },
-		"a later block is lost": func(c *cloned) { c.m.Clone.Fetched(Reply{Fetch: Fetch{From: 5, To: 6}, Lost: true}) },
+		"alone":                 func(*cloned) {},
 	} {
 		c := newCloned(t, 8, map[uint64]byte{0: 1, 5: 2})
 		c.must(func(token uint64) { c.m.Clone.Inherited(token, 0) })
 		c.m.Clone.Flatten(99)
 		c.fetched()
 		meanwhile(c)
+		c.m.Clone.Fetched(Reply{Fetch: Fetch{From: 5, To: 6}, Lost: true})
 		c.settle()
 		c.m.Clone.Fetched(c.reply(Fetch{To: 1}))
 		c.settle()

@@ -10,7 +10,7 @@ import (
 // tree, and with the highest generation those blocks are always modified in place.
 const baseGen = generationMax
 
-const flattenFetches = 16 // fetches that a flatten keeps outstanding
+const flattenFetches = 32 // fetches that a flatten keeps outstanding
 
 // flattening is the volatile state of a flatten.
 type flattening struct {
@@ -56,7 +56,7 @@ func (c *Clone) Flatten(token uint64) {
 			return c.stall(j, beganNs, false)
 		}
 		s := flattenStep{c: c, to: h.cursor}
-		if s.plan(); s.to > h.cursor {
+		if s.plan(); s.to > h.cursor && (!s.short || s.lost) {
 			return s.apply(j)
 		}
 		if c.m.loader.lack != 0 {
@@ -121,6 +121,7 @@ type flattenStep struct {
 	copies []uint64 // logical blocks, all in one leaf
 	to     uint64   // the new cursor
 	closed bool     // the step ends at to; the blocks after it are only read ahead
+	short  bool     // it ends only because the block at to has yet to arrive
 	lost   bool     // the parent cannot read the block at to
 
 	missing Range // the run of blocks that is fetched next
@@ -162,8 +163,7 @@ func (s *flattenStep) plan() {
 
 // add takes the next block in which the parent may have data.
 func (s *flattenStep) add(l uint64, inherited bool) {
-	shape, data := &s.c.m.shape, s.c.flatten.staged[l]
-	switch n := len(s.copies); {
+	switch data := s.c.flatten.staged[l]; {
 	case inherited && data == nil:
 		if s.missing.To != l || s.missing.From == s.missing.To {
 			s.fetch()
@@ -171,16 +171,23 @@ func (s *flattenStep) add(l uint64, inherited bool) {
 		}
 		s.missing.To = l + 1
 		if !s.closed {
-			s.to, s.closed = l, true
+			s.to, s.closed, s.short = l, true, !s.full(l)
 		}
 	case s.closed:
 	case !inherited || isZero(data):
 		s.to = l + 1
-	case n == shape.stepCopies || (n > 0 && l >= shape.end(shape.levels-1, s.copies[0])):
+	case s.full(l):
 		s.closed = true
 	default:
 		s.copies, s.to = append(s.copies, l), l+1
 	}
+}
+
+// full reports whether a copy of l has to wait for the next step.
+func (s *flattenStep) full(l uint64) bool {
+	m, n := s.c.m, len(s.copies)
+	limit := min(m.shape.stepCopies, max(m.quotaBlocks()-2*levelsMax, 1))
+	return n >= limit || (n > 0 && l >= m.shape.end(m.shape.levels-1, s.copies[0]))
 }
 
 // fetch asks for the run of missing blocks.
@@ -200,22 +207,25 @@ func (s *flattenStep) fetch() {
 // to be read first.
 func (s *flattenStep) apply(j *job) bool {
 	m, h, f := s.c.m, &s.c.m.head.clone, &s.c.flatten
-	need := len(s.copies)
-	if need > 0 {
+	if len(s.copies) > 0 {
 		p, ok := m.walk(h.base, s.copies[0])
 		if !ok {
 			return false
 		}
+		mapBlocks := 0
 		for depth := range m.shape.levels {
 			if !m.owns(&p, depth, s.copies[0]) {
-				need++
+				mapBlocks++
 			}
 		}
-	}
-	if ok, full := m.alloc.find(need); !ok {
-		return full && j.fail(ErrFull)
+		stream := op{first: s.copies[0], last: s.copies[len(s.copies)-1]}
+		stream.write.behind = m.shape.leafPart(1) // the copies are placed like a long stream
+		if ok, full := m.placer.place(&stream, nil, len(s.copies), mapBlocks); !ok {
+			return full && j.fail(ErrFull)
+		}
 	}
 	m.change.begin()
+	m.change.uncached = len(s.copies) * raid.BlockBytes
 	for _, l := range s.copies {
 		place := m.alloc.take(forData)
 		m.set(&h.base, baseGen, l, at(baseGen, place))

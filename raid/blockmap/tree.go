@@ -22,7 +22,7 @@ type shape struct {
 	spareBlocks int64  // free blocks that defragmenting never uses
 }
 
-var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64, stepCopies: 48,
+var fullShape = shape{fanBits: 9, levels: 4, pageBits: 1 << 15, stepMaps: 64, stepPages: 64, stepCopies: 128,
 	sweepEntries: 1 << 16, moveBlocks: moveBlocksMax, relinkBlocks: 64, commitBlocks: 192,
 	gapRows: 8, leafRuns: 32, leafGain: 2, spareBlocks: 1024}
 

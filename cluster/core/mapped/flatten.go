@@ -35,12 +35,12 @@ type FlattenConditions struct {
 const (
 	flattenJobs    = 4
 	flattenRetryNs = 250 * ms
-	// flattenMargin is the most blocks that the steps in flight can take, plus some for hosts.
-	flattenMargin = 2*fullBlocks + flattenJobs*70
+	// flattenMargin is the most blocks that half of those steps can take, plus some for hosts.
+	flattenMargin = 2*fullBlocks + flattenJobs/2*(flattenStepBlocks+12)
 	// flattenStuckNs is how long a flatten waits on full disks before it gives way.
 	flattenStuckNs = 10 * second
 	// flattenStepBlocks is about what one step copies.
-	flattenStepBlocks = 48
+	flattenStepBlocks = 128
 )
 
 // copying reports whether blocks remain to be copied. An independent origin has some only if a
@@ -66,6 +66,14 @@ func (f *Flattener) Unfinished() bool { return f.copying() || f.copied() > 0 }
 func (f *Flattener) starved() bool {
 	r := f.v.Map.Blocks.Space()
 	return f.copying() && !f.copiesNone && r.Free < r.Pool/10+flattenMargin
+}
+
+// window returns how many steps may be in flight.
+func (f *Flattener) window() int {
+	if r := f.v.Map.Blocks.Space(); r.Free < r.Pool/10+2*flattenMargin {
+		return flattenJobs / 2
+	}
+	return flattenJobs
 }
 
 // poolWant adds a flatten's needs to what the pool wants anyway.
@@ -101,7 +109,7 @@ func (f *Flattener) step() {
 			f.run(clone.CancelFlatten, nil)
 		}
 	default:
-		for f.jobs < flattenJobs && !f.cond.Paused && !f.starved() && !v.Owner.Crowded() {
+		for f.jobs < f.window() && !f.cond.Paused && !f.starved() && !v.Owner.Crowded() {
 			end, ok := f.node.Scheduler.BeginTransfer(f.node.now, flattenStepBlocks)
 			if !ok {
 				return
