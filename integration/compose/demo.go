@@ -49,7 +49,7 @@ func runDemo(ctx context.Context, w io.Writer, l *containers) (err error) {
 		return err
 	}
 	d := &demo{containers: l, Failover: story.Failover{Story: story.Story{W: w, Began: began}, Ctx: whole, Site: l,
-		Kill: "docker kill", KillLimit: story.LeaseLimit}}
+		Slot: volumeSlot, Kill: "docker kill", KillLimit: story.LeaseLimit}}
 	if d.san, err = l.sanSubnet(whole); err != nil {
 		return err
 	}

@@ -63,10 +63,10 @@ services:
         aliases: [n3-cluster]
     depends_on: [n1]
 
-  # It waits for the volume e7.1, then writes to its last MiB and logs how long the volume stands still.
+  # It waits for the demo's scratch volume e7.250, then writes to its last MiB and logs how long I/O stalls.
   client:
     <<: *clade
-    command: [initiator, probe, -i, "${CLADE_SAN:-10.78.0.0/24}", e7.1, --offset, 511MiB, --every, 250ms, --json]
+    command: [initiator, probe, -i, "${CLADE_SAN:-10.78.0.0/24}", e7.250, --offset, 128MiB, --every, 250ms, --json]
     logging: {driver: json-file, options: {max-size: 10m, max-file: "2"}} # it writes four lines a second
     networks: [san]
     depends_on: [n1]

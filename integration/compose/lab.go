@@ -19,10 +19,12 @@ import (
 	"clade/integration/story"
 )
 
-// The lab's volume: the compose file's client writes to its last MiB.
+// The demo overwrites a scratch volume, and the compose file's client writes to its last MiB.
+// Neither touches e7.1, which is for the user's data.
 const (
-	volumeName  = "e7.1"
-	volumeSize  = "512MiB"
+	volumeName  = "e7.250"
+	volumeSlot  = 250
+	scratchName = "demo-scratch"
 	clientName  = "client"
 	lookPause   = 200 * time.Millisecond
 	stopSeconds = "1" // how long `down` lets a node hand over before it is killed: nothing is left to take over
@@ -110,7 +112,7 @@ func (l *containers) find(ctx context.Context) (bool, error) {
 	return true, err
 }
 
-// up builds the image, starts everything, and makes the volume if there is none.
+// up builds the image, starts everything, and creates the missing volumes.
 func (l *containers) up(ctx context.Context) error {
 	if _, err := l.runCompose(ctx, "build"); err != nil {
 		return err
@@ -123,20 +125,32 @@ func (l *containers) up(ctx context.Context) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, story.WaitMax)
 	defer cancel()
+	hasScratch := false
 	err := lab.Await(ctx, l, "three nodes", func(s *lab.NodeStatus) bool {
 		l.volumes = len(s.Volumes)
+		for _, v := range s.Volumes {
+			hasScratch = hasScratch || (v.Name == scratchName && v.Address == volumeName)
+		}
 		return lab.IsHealthy(l.Shape(), s)
 	})
-	if err != nil || l.volumes > 0 {
-		return err
+	if err == nil && l.volumes == 0 {
+		err = l.createVolume(ctx, "--slot", "1", "--size", "512MiB")
 	}
-	l.volumes = 1
-	_, err = l.clade(ctx, "n1", "volume", "create", "--slot", fmt.Sprint(story.Slot),
-		"--size", volumeSize, "--layout", "2+1", "--access", "open") // the client's MAC is up to Docker
+	if err == nil && !hasScratch { // this fails if another volume has the slot
+		err = l.createVolume(ctx, scratchName, "--slot", fmt.Sprint(volumeSlot), "--size", "129MiB")
+	}
 	if err != nil {
 		return err
 	}
 	return lab.AwaitHealthy(ctx, l)
+}
+
+// createVolume creates a volume that is open to all hosts, because Docker chooses their MACs.
+func (l *containers) createVolume(ctx context.Context, args ...string) error {
+	l.volumes++
+	create := []string{"volume", "create", "--layout", "2+1", "--access", "open"}
+	_, err := l.clade(ctx, "n1", append(create, args...)...)
+	return err
 }
 
 // Down removes everything, including the disks and an engine that was started for the lab.

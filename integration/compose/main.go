@@ -73,12 +73,12 @@ func (l *containers) howToUse(w io.Writer) {
 	if l.own {
 		fmt.Fprintf(w, "No Docker engine ran, so one was started for the lab alone. To talk to it:\n    export DOCKER_HOST=unix://%s\n", l.socket())
 	}
-	fmt.Fprintf(w, `Three nodes serve %[1]s (%[2]s, layout 2+1). See:
+	fmt.Fprintf(w, `Three nodes serve e7.1 for your data, and %[1]s (%[2]s) for the demo. See:
     docker exec %[3]s /clade status
     docker logs -f --tail 3 %[4]s      # an initiator that writes all the time: how long the volume stands still
     docker kill|pause|stop %[3]s       # or: docker network disconnect %[5]s %[3]s
 Take it down: make compose-down
-`, volumeName, volumeSize, l.name("n1"), l.name(clientName), l.network)
+`, volumeName, scratchName, l.name("n1"), l.name(clientName), l.network)
 }
 
 // name is a container's id as people can type it.

@@ -13,8 +13,6 @@ import (
 )
 
 const (
-	// Slot is the slot of a demo's volume.
-	Slot = 1
 	// WaitMax limits each wait, generously enough for a busy machine.
 	WaitMax = 5 * time.Minute
 	// LeaseLimit limits a stall that lasts until the owner's lease has expired.
@@ -41,6 +39,7 @@ type Failover struct {
 	Story
 	Ctx       context.Context
 	Site      lab.Site
+	Slot      uint8 // of the demo's volume
 	Probes    Probes
 	Kill      string        // what lab.FaultKill is called on this site
 	KillLimit time.Duration // of the stall that it causes
@@ -51,7 +50,7 @@ type Failover struct {
 func (f *Failover) Owner() (string, error) {
 	ctx, cancel := context.WithTimeout(f.Ctx, WaitMax)
 	defer cancel()
-	return lab.OwnerOf(ctx, f.Site, Slot)
+	return lab.OwnerOf(ctx, f.Site, f.Slot)
 }
 
 // Healthy waits until the cluster is healthy.
@@ -99,7 +98,7 @@ func (f *Failover) Disturb(inject, repair func(node string) error) (o Outage, er
 	ctx, cancel := context.WithTimeout(f.Ctx, WaitMax)
 	defer cancel()
 	err = lab.Await(ctx, f.Site, "another owner than "+o.Node, func(s *lab.NodeStatus) bool {
-		owner := lab.OwnerIn(s, Slot)
+		owner := lab.OwnerIn(s, f.Slot)
 		return owner != "" && owner != o.Node
 	})
 	if err == nil {

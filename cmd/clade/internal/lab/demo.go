@@ -29,6 +29,7 @@ const (
 	demoChunkBytes  = 256 << 10
 	demoDepth       = 8
 	demoRacers      = 8
+	demoSlot        = 1
 	demoMax         = 20 * time.Minute // a demo that takes longer hangs
 
 	limitKill = time.Second // where a guardian proves the death, so that no lease has to expire
@@ -187,6 +188,7 @@ func (d *demo) up() (openHost func() (*lab.Host, error), err error) {
 		}
 		d.Site, openHost, d.Kill, d.KillLimit = m, m.OpenHost, "crash", story.LeaseLimit
 	}
+	d.Slot = demoSlot
 	d.Say("the cluster is up; its volume is erasure-coded (2 parts data, 1 parity), so any node may fail")
 	if s, err := d.Site.AskCluster(d.Ctx); err == nil && s.Page != "" {
 		d.Say("web UI: %s", s.Page)
@@ -223,7 +225,7 @@ func (d *demo) discover() error {
 func (d *demo) warmUp() error {
 	for i, mode := range []initiator.Mode{initiator.ModeLibrary, initiator.ModeLinux} {
 		off := int64(demoVolumeBytes - (i+1)<<20)
-		p, err := lab.StartProber(d.Ctx, d.host, d.shelf(), story.Slot, off, mode)
+		p, err := lab.StartProber(d.Ctx, d.host, d.shelf(), demoSlot, off, mode)
 		if err != nil {
 			return err
 		}
@@ -239,7 +241,7 @@ func (d *demo) warmUp() error {
 func (d *demo) race() error {
 	ctx, cancel := context.WithTimeout(d.Ctx, story.WaitMax)
 	defer cancel()
-	res, err := d.host.Race(ctx, d.shelf(), story.Slot, demoRacers, "host-")
+	res, err := d.host.Race(ctx, d.shelf(), demoSlot, demoRacers, "host-")
 	if err != nil {
 		return err
 	}

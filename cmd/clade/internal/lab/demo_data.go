@@ -116,7 +116,7 @@ func (d *demo) newBar(title string, total int64) *cli.Progress {
 
 // client starts an initiator and warms it up.
 func (d *demo) client() (*initiator.Client, error) {
-	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: story.Slot})
+	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: demoSlot})
 	if err != nil {
 		return nil, err
 	}
@@ -228,7 +228,7 @@ func (d *demo) readBack() (err error) {
 			return err
 		}
 	}
-	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: story.Slot})
+	c, err := d.host.NewClient(initiator.Config{MAC: initiator.NewMAC(), Shelf: d.shelf(), Slot: demoSlot})
 	if err != nil {
 		return err
 	}
