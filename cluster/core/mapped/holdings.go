@@ -69,6 +69,9 @@ func heldBlocks(snapshots []blockmap.Snapshot, space blockmap.Space, home uint64
 		// Deleted snapshots are missing from before, and blocks that were freed again are in after.
 		had := home + max(before, used-min(after, used))
 		held[i], after = min(s.BlocksAfter, had), after-s.BlocksAfter
+		if replication.HoldsDivergedData(*s) { // the resync takes the volume back to an older point
+			held[i] = max(held[i], s.Blocks)
+		}
 	}
 	return held
 }

@@ -2,6 +2,8 @@ package replication
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"clade/cluster/refusal"
 	"clade/raid/blockmap"
@@ -75,6 +77,7 @@ type Report struct {
 	Complete   bool   `json:",omitempty"` // a point has arrived
 	Points     int    `json:",omitempty"` // received ones on this side
 	Current    string `json:",omitempty"` // the name of a replica's current point
+	Diverged   string `json:",omitempty"` // a snapshot with data that a resync has kept
 	PointsLeft uint32 // that the volume can still take or receive in its lifetime
 
 	Sending   bool   `json:",omitempty"` // a point is offered and has not arrived
@@ -102,6 +105,9 @@ func ReportOf(has *blockmap.Result) *Report {
 	}
 	if s := find(has, l.Current); s != nil {
 		r.Current = s.Name
+	}
+	if i := slices.IndexFunc(has.Snapshots, HoldsDivergedData); i >= 0 {
+		r.Diverged = has.Snapshots[i].Name
 	}
 	switch offered := find(has, l.Offered); {
 	case r.State == PrimarySmaller:
@@ -136,6 +142,46 @@ func CommandLine(verb, volume, group string, flags ...any) string {
 // KeepsSets reports whether the volume is a running replica in a group, whose recovery points only
 // the retention deletes: see CheckDeletion. r may be nil.
 func (r *Report) KeepsSets() bool { return r != nil && r.Role == Replica && r.Grouped && !r.Stopped }
+
+// NeedsAllPoints reports whether the volume is a running replica that no retention makes smaller:
+// it keeps its last recovery point until the next one is complete. r may be nil.
+func (r *Report) NeedsAllPoints() bool {
+	return r != nil && r.Role == Replica && !r.Stopped && r.Points <= 1 && r.Current != ""
+}
+
+// HoldsDivergedData reports whether a resync has kept the snapshot, and hosts have written to it.
+func HoldsDivergedData(s blockmap.Snapshot) bool {
+	return strings.HasPrefix(s.Name, DivergedPrefix) && s.Blocks > 0
+}
+
+// DeleteDivergedLine returns the command that deletes the snapshot that a resync has kept.
+func DeleteDivergedLine(volume, group, snapshot string) string {
+	if group != "" {
+		return refusal.Command("group", "delete-snapshot", group+"@"+snapshot)
+	}
+	return refusal.Command("snapshot", "delete", volume+"@"+snapshot)
+}
+
+// spaceAdvice says how to give replication more space.
+func (r *Report) spaceAdvice(volume, group, peer string) string {
+	next := "add disks, or delete snapshots or volumes"
+	switch {
+	case r.NeedsAllPoints():
+		next = "add disks, or delete other volumes: a replica needs space for its last recovery point and the " +
+			"next one. Or replace it with a new replica: " + DiscardLine(volume, group)
+		if group != "" {
+			next += " and the other members"
+		}
+		next += ", then run clade replication start on " + peer
+	case r.KeepsSets():
+		next = "add disks, delete volumes, or " + FewerPointsLine(volume, group)
+	}
+	if r.Diverged == "" {
+		return next
+	}
+	return "recover what you need from the contents before the resync, and delete them: " +
+		DeleteDivergedLine(volume, group, r.Diverged) + ". Otherwise " + next
+}
 
 // FewerPointsLine says how to make a replica delete recovery points.
 func FewerPointsLine(volume, group string) string {
@@ -188,10 +234,7 @@ func (r *Report) Explain(volume, group, peer string) (cause, next string) {
 	case PrimarySmaller:
 		next = refusal.Command("volume", "grow", volume, "--size", r.SizeBytes)
 	case NoSpace:
-		next = "add disks, or delete snapshots or volumes"
-		if r.KeepsSets() {
-			next = "add disks, delete volumes, or " + FewerPointsLine(volume, group)
-		}
+		next = r.spaceAdvice(volume, group, peer)
 	case OverCapacity:
 		next = FewerPointsLine(volume, group) + "; or raise the limit: " +
 			refusal.Command("peer", "set", peer, "--capacity", "SIZE")

@@ -71,6 +71,9 @@ func (w *View) holders(out *Status) []Holder {
 				if h.Kind != 0 && h.Kind <= wire.HoldKinds { // a later release may know more
 					holder := holderOf(x, h)
 					holder.Do = cmp.Or(groupAdvice(&w.State.Groups, v.ID(), r.Pool, h), holder.Do)
+					if replicationNeeds(r.Pool.Replication, h.Kind) {
+						holder.Do = ""
+					}
 					list = append(list, holder)
 				}
 			}
@@ -130,15 +133,23 @@ func holderOf(v *VolumeStatus, h wire.Holding) Holder {
 	return x
 }
 
+// replicationNeeds reports whether a replica would take the space again, or cannot release it.
+func replicationNeeds(link *replication.Report, kind wire.HoldKind) bool {
+	return (kind == wire.HoldReceived && link.NeedsAllPoints()) ||
+		(kind == wire.HoldCopy && link != nil && link.Receiving && !link.Stopped)
+}
+
 // groupAdvice says how to release snapshots that cannot be deleted from one member of a group
 // alone. It returns "" for other holdings.
 func groupAdvice(groups *membership.Groups, vol raid.VolumeID, pool *wire.PoolReport, h wire.Holding) string {
-	g := groups.Of(vol)
+	g, link := groups.Of(vol), pool.Replication
 	switch {
 	case g == nil || h.Snapshots == 0 || h.Kind == wire.HoldCloned || h.Kind == wire.HoldExported:
 		return ""
-	case h.Kind == wire.HoldReceived && pool.Replication.KeepsSets():
+	case h.Kind == wire.HoldReceived && link.KeepsSets():
 		return replication.FewerPointsLine("", g.Name)
+	case h.Snapshots == 1 && link != nil && link.Grouped && h.Oldest == link.Diverged:
+		return replication.DeleteDivergedLine("", g.Name, h.Oldest)
 	case h.Kind == wire.HoldKeptPoints:
 		return refusal.Command("group", "schedule", g.Name, "--when-full", "delete")
 	case h.Kind == wire.HoldPoints || groups.SetNamed(g.ID, h.Oldest) == nil:

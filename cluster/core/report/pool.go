@@ -47,11 +47,11 @@ type VolumeSpace struct {
 	Shrinking     *Shrinking     `json:"shrinking,omitempty"`
 	Fragmentation *Fragmentation `json:"fragmentation,omitempty"`
 
-	stuckMove    string // as in wire.SweepReport
-	expendable   bool   // it has snapshots that are deleted when the disks are full
-	copyFrom     string // name of the volume from which the cluster copies a snapshot into this one
-	replicaGroup string // name of its group, if only the retention can delete its recovery points
-	racks        rackLimits
+	stuckMove  string              // as in wire.SweepReport
+	expendable bool                // it has snapshots that are deleted when the disks are full
+	copyFrom   string              // name of the volume from which the cluster copies a snapshot into this one
+	link       *replication.Report // nil: it is not replicated
+	racks      rackLimits
 }
 
 // MapLoss is what a salvage has lost together with parts of a volume's block map.
@@ -125,9 +125,7 @@ func (s *Status) addSpace(w *View) {
 			x.racks.bound = sharing.PoolHeadroomIn(w.State, space, works)<<20 > more
 			x.racks.uneven = sharing.Domain.Kind().Count(space) > v.Domain.Kind().Count(space)
 		}
-		if g := w.State.Groups.Of(v.ID()); g != nil && p.Replication.KeepsSets() {
-			x.replicaGroup = g.Name
-		}
+		x.link = p.Replication
 		x.Shrinking, x.stuckMove = shrinkingOf(v, p.Sweep.Shrink), p.Sweep.Stuck
 		x.Fragmentation = fragmentationOf(w.State, v, p.Sweep.Defragment)
 		x.Receiving = p.Receiving
@@ -187,9 +185,11 @@ func (s *Status) poolProblems() {
 			do = fmt.Sprintf("add disks of class %s (clade disk add), let it use all disks (%s), or delete a volume",
 				v.Class, refusal.Command("volume", "migrate", v.Address, "--class", "any"))
 		}
-		if r.replicaGroup != "" {
-			do = replication.FewerPointsLine(v.Address, r.replicaGroup) + ", " + do
-		} else if r.Snapshots > 0 && !space.holdsLittle(v.Address) {
+		switch {
+		case r.link.NeedsAllPoints():
+		case r.link.KeepsSets() && v.Group != "":
+			do = replication.FewerPointsLine(v.Address, v.Group) + ", " + do
+		case r.Snapshots > 0 && !space.holdsLittle(v.Address):
 			do = "delete snapshots (" + refusal.Command("snapshot", "list", v.Address) + "), " + do
 		}
 		if r.racks.bound {
