@@ -38,6 +38,7 @@ func TestMachinesWithoutAHelmRelease(t *testing.T) {
 	}
 	o.sh(apply("", "2m"))
 	o.awaitHealthy()
+	o.await("k get configmap clade-created")
 	o.load = startLoad(o.machines)
 	const secrets = "k get secrets clade clade-join clade-nvme -o yaml | sha256sum"
 	before := o.sh(secrets)
@@ -58,4 +59,11 @@ func TestMachinesWithoutAHelmRelease(t *testing.T) {
 	o.load.verify(o.machines)
 
 	o.sh(template + "| kubectl delete --ignore-not-found -f -") // Helm would not adopt these objects
+	o.await(`[ -z "$(k get -o name ` + nodePods + `)" ]`)
+	for _, host := range []string{"h1", "h2", "h3"} {
+		o.erase(host, "a")
+	}
+	o.sh(apply("", "2m"))
+	o.await(nodeLogs + " | grep -e '--no-create forbids'")
+	o.sh(template + "| kubectl delete --ignore-not-found -f -")
 }

@@ -101,6 +101,16 @@ func (a *API) createSecret(ctx context.Context, namespace, name, key string) (cr
 	return secret.Metadata.Name != "", err
 }
 
+// MarkCreated creates the ConfigMap that forbids the chart's nodes to create a second cluster.
+// Like the Secrets, it belongs to no release, and so outlasts an uninstallation.
+func (a *API) MarkCreated(ctx context.Context, namespace string) error {
+	const body = `{"metadata": {"name": "clade-created"},
+		"data": {"created": "While this ConfigMap exists, blank machines create no new cluster."}}`
+	_, err := a.request(ctx, http.MethodPost, "/api/v1/namespaces/"+namespace+"/configmaps", []byte(body),
+		http.StatusConflict)
+	return err
+}
+
 // request returns an empty object for the HTTP status that is tolerated.
 func (a *API) request(ctx context.Context, method, path string, body []byte, tolerated int) (o object, _ error) {
 	request, err := http.NewRequestWithContext(ctx, method, a.URL+path, bytes.NewReader(body))

@@ -200,13 +200,22 @@ func TestRenderingWithoutAClusterKeepsSecrets(t *testing.T) {
 
 func TestAClusterIsCreatedOnlyOnce(t *testing.T) {
 	for _, c := range []struct {
-		installed string
-		ready     int
-		forbidden bool
-	}{{"", 0, false}, {"", 1, true}, {"storage: {noCreate: true}", 0, true}} {
-		out, err := newAPIServer(t, mustRender(t, twoMachines+c.installed), c.ready).renderOnline(t, twoMachines)
-		if err != nil || strings.Contains(out, "--no-create") != c.forbidden {
-			t.Errorf("%+v: %v\n%.300s", c, err, out)
+		installed         string
+		marked, forbidden bool
+	}{{"", false, false}, {"", true, true}, {"storage: {noCreate: true}", false, true}} {
+		out, err := newAPIServer(t, mustRender(t, twoMachines+c.installed), 0).renderOnline(t, twoMachines)
+		if err != nil {
+			t.Fatal(err)
+		}
+		mark := "/nonexistent"
+		if c.marked {
+			mark = t.TempDir()
+		}
+		line := strings.ReplaceAll(regexp.MustCompile(`.*set -- --no-create.*`).FindString(out),
+			"/etc/clade-created/created", mark)
+		flags, err := exec.Command("sh", "-c", "clade() { :; }\n"+line+"\necho $@").CombinedOutput()
+		if err != nil || strings.Contains(string(flags), "--no-create") != c.forbidden {
+			t.Errorf("%+v: %v: %s gives %s", c, err, line, flags)
 		}
 	}
 }

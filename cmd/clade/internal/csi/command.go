@@ -74,7 +74,7 @@ For more than 255 volumes, see 'clade shelf'.`,
 		"where the node service keeps its notes; they must survive a restart of the host")
 	f.StringVar(&o.Cgroup, "cgroup", "",
 		"put NBD servers into this cgroup (v2) so that they outlive a container, as in /sys/fs/cgroup/clade-csi")
-	cmd.AddCommand(newServerCommand(), newPingCommand(), newPreflightCommand())
+	cmd.AddCommand(newServerCommand(), newPingCommand(), newPreflightCommand(), newMarkCreatedCommand())
 	return cmd
 }
 
@@ -104,6 +104,20 @@ func newPreflightCommand() *cobra.Command {
 				return err
 			}
 			return release.Run(cmd.Context(), api, cmd.OutOrStdout())
+		},
+	}
+}
+
+func newMarkCreatedCommand() *cobra.Command {
+	return &cobra.Command{
+		Use: "mark-created NAMESPACE", Short: "Record that the cluster exists for the Helm chart, which runs this",
+		Hidden: true, Args: cli.ExactArgs(1),
+		RunE: func(cmd *cobra.Command, args []string) error {
+			api, err := preflight.InCluster()
+			if err != nil {
+				return err
+			}
+			return api.MarkCreated(cmd.Context(), args[0])
 		},
 	}
 }

@@ -15,7 +15,7 @@ machines: {}
 # unless they exist. To use other Secrets, set tokenSecret, storage.joinSecret and nvme.secret.
 storage:
   clusterName: clade # applies when the cluster is created
-  noCreate: false # true: never create a cluster. Set it once yours exists; 'helm upgrade' implies it if a node is ready
+  noCreate: false # true: never create a cluster. The chart's ConfigMap clade-created implies that once one exists
   dataDir: /var/lib/clade
   backupDir: "" # a NAS for backup repositories, mounted at this path on every machine
   backupMemory: 1Gi # the memory limit of the backup agent, and of commands in its container

@@ -38,9 +38,8 @@ echo "this node is stopped, because storage.maintenance is set"
 trap 'exit 0' TERM
 sleep infinity & wait
 {{- else }}
-{{- if include "clade.noCreate" . }}
+{{ if not (include "clade.noCreate" .) }}[ ! -e /etc/clade-created/created ] || {{ end -}}
 clade join --no-create --help 2>&1 | grep -q 'unknown flag' || set -- --no-create "$@" # older images lack it
-{{- end }}
 exec clade join --serve --peers '{{ include "clade.addresses" (list .Values.machines "%s:7770") }}' \
   --node "$NODE_NAME" --machine "$NODE_NAME" --cluster '{{ .Values.storage.clusterName }}' \
   --secret-file /etc/clade-join/secret --admin-token-file /etc/clade/token \
@@ -48,11 +47,11 @@ exec clade join --serve --peers '{{ include "clade.addresses" (list .Values.mach
 {{- end }}
 {{- end }}
 
-{{/* Empty while the nodes may create a cluster. Once a node has been ready, the cluster exists. */}}
+{{/* Not empty if the nodes must not create a cluster, even without the ConfigMap clade-created. */}}
 {{- define "clade.noCreate" -}}
 {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "nodes" }}
-{{- $forbidden := dig "spec" "template" dict $running | toJson | contains "--no-create" }}
-{{- if or .Values.storage.noCreate $forbidden (dig "status" "readyReplicas" 0 $running) }}true{{ end }}
+{{- $forbidden := dig "spec" "template" dict $running | toJson | contains "\\nclade join --no-create" }}
+{{- if or .Values.storage.noCreate $forbidden }}true{{ end }}
 {{- end }}
 
 {{/* The Secrets that have their default names, each with its key, as JSON. */}}

@@ -29,6 +29,31 @@ spec:
               labelSelector:
                 matchLabels: {app: clade-csi-controller}
       {{- include "clade.scheduling" (list .Values .Values.controller) | nindent 6 }}
+      {{- if .Values.machines }}
+      initContainers:
+        # Before any volume is provisioned, it records outside the machines that the cluster exists.
+        # If they all boot without their data, they then wait for it instead of creating another one.
+        - name: await-cluster
+          image: {{ include "clade.image" . }}
+          imagePullPolicy: {{ .Values.image.pullPolicy }}
+          command:
+            - sh
+            - -c
+            - |
+              trap 'exit 1' TERM
+              [ ! -e /etc/clade-created/created ] || exit 0
+              clade csi mark-created --help 2>&1 | grep -q 'mark-created NAMESPACE' || exit 0 # an older image
+              until timeout 20 clade node list; do sleep 2; done
+              exec clade csi mark-created '{{ .Release.Namespace }}'
+          env:
+            - name: CLADE_API
+              valueFrom:
+                configMapKeyRef: {name: clade, key: api}
+            - {name: CLADE_TOKEN_FILE, value: /etc/clade/token}
+          volumeMounts:
+            - {name: token, mountPath: /etc/clade, readOnly: true}
+            - {name: created, mountPath: /etc/clade-created, readOnly: true}
+      {{- end }}
       containers:
         - name: clade
           {{- include "clade.container" . | nindent 10 }}
@@ -93,6 +118,10 @@ spec:
         {{- if (.Values.snapshotMetadata).enabled }}
         - name: tls
           secret: {secretName: {{ .Values.snapshotMetadata.tlsSecret }} }
+        {{- end }}
+        {{- if .Values.machines }}
+        - name: created
+          configMap: {name: clade-created, optional: true}
         {{- end }}
         - name: socket
           {{- if .Values.machines }}

@@ -79,6 +79,7 @@ spec:
             - {name: join, mountPath: /etc/clade-join, readOnly: true}
             - {name: token, mountPath: /etc/clade, readOnly: true}
             - {name: alerts, mountPath: /etc/clade-alerts, readOnly: true}
+            - {name: created, mountPath: /etc/clade-created, readOnly: true}
             - {name: bus, mountPath: /host/dbus, readOnly: true}
             {{- if $ownTmp }}
             - {name: tmp, mountPath: /var/tmp}
@@ -123,6 +124,8 @@ spec:
             secretName: {{ (.Values.alerts | default dict).secret | default "clade-alerts" | quote }}
             defaultMode: 256
             optional: true
+        - name: created # see controller.yaml
+          configMap: {name: clade-created, optional: true}
         - name: token
           secret: {secretName: {{ quote .Values.tokenSecret }}, defaultMode: 256}
         {{- range $i, $dir := $diskDirs }}

@@ -83,6 +83,11 @@ rules:
   - apiGroups: [coordination.k8s.io]
     resources: [leases]
     verbs: [get, list, watch, create, update, delete]
+  {{- if .Values.machines }}
+  - apiGroups: [""] # for the container await-cluster
+    resources: [configmaps]
+    verbs: [create]
+  {{- end }}
 ---
 apiVersion: rbac.authorization.k8s.io/v1
 kind: RoleBinding
