@@ -185,10 +185,10 @@ func (r *inSyncLists) answerable(l disks) (out []raid.RolledForward) {
 // KeepInSyncLists starts the use of in-sync lists: the cluster has reached feature level 7. Nothing
 // commits until all of W has the first one.
 func (o *Owner) KeepInSyncLists(nowNs int64) {
-	o.tick(nowNs)
-	if o.lists.enabled {
+	if o.lists.enabled { // the node repeats this call without waking the volume, so no timer may expire
 		return
 	}
+	o.tick(nowNs)
 	o.lists.enabled = true
 	if o.state == raid.OwnerActive {
 		o.lists.first(o.v, o.disks.named())
