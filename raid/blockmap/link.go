@@ -44,6 +44,7 @@ type Link struct {
 	Current [16]byte // replica: the snapshot that it equals, apart from an unfinished copy
 
 	Unreadable [16]byte // a point that could not be sent, because blocks of it are lost
+	Previous   [16]byte // primary: the point that was the base before Base; it is not pinned
 
 	Stopped  bool // the link has ended
 	Resync   bool // replica: an operator has allowed it to replace its contents
@@ -106,6 +107,8 @@ const (
 	atLinkGroup   = 176
 	atLinkMembers = 224
 	atLinkRewinds = 228
+
+	atLinkPrevious = 232 // earlier releases erase it, which only costs a resync
 )
 
 // The following lists are in the order of the format.
@@ -143,6 +146,7 @@ func (l *Link) encode(b []byte) {
 	}
 	l.Keep.encode(b[atLinkKeep:])
 	copy(b[atLinkUnreadable:], l.Unreadable[:])
+	copy(b[atLinkPrevious:], l.Previous[:])
 	le.PutUint64(b[atLinkPromoted:], uint64(l.PromotedMs))
 	b[atLinkRole], b[atLinkState] = byte(l.Role), l.State
 	for i, set := range l.flags() {
@@ -166,7 +170,7 @@ func (l *Link) decode(b []byte) {
 		*ms = int64(le.Uint64(b[atLinkNumbers+16+8*i:]))
 	}
 	l.Keep.decode(b[atLinkKeep:])
-	l.Unreadable = [16]byte(b[atLinkUnreadable:])
+	l.Unreadable, l.Previous = [16]byte(b[atLinkUnreadable:]), [16]byte(b[atLinkPrevious:])
 	l.PromotedMs = int64(le.Uint64(b[atLinkPromoted:]))
 	l.Role, l.State = Role(b[atLinkRole]), b[atLinkState]
 	for i, set := range l.flags() {

@@ -114,6 +114,7 @@
 //     replica keeps a current point that the primary does not know as a manual snapshot (R27).
 //   - A point that is older than a salvage is never a base. The primary takes a new point, which
 //     is sent as a full stream. Until then a salvaged replica refuses a planned promotion (R28).
+//   - A replica that finds itself at the primary's previous base has gone back too (R29).
 //
 // # Groups
 //

@@ -339,6 +339,8 @@ func (c *Call) observe() error {
 		c.follow(peer)
 	case mine.Demoted() && peer.Role == Replica:
 		c.offer(peer)
+	case c.current() && forgotPoint(&mine, peer):
+		l.WentBack = true
 	case peer.source() && !mine.Resync:
 		if c.current() { // otherwise a point may have arrived since the view was taken
 			c.idle(NeedsResync)

@@ -35,6 +35,12 @@ func rejoins(replica, primary *View) bool {
 	return (replica.WentBack || primary.WentBack) && primary.Role == Primary && !replica.Demoted()
 }
 
+// forgotPoint reports whether a replica lacks the last point that it has confirmed. All of its
+// disks may lose that commit in a power cut, which no takeover can notice (R29).
+func forgotPoint(replica, primary *View) bool {
+	return primary.Role == Primary && !replica.Demoted() && replica.Current == primary.Previous
+}
+
 // keepUnknownPoint makes the current point a manual snapshot if the primary does not know it. It
 // may be the only copy of writes that the primary has lost.
 func (c *Call) keepUnknownPoint(peer *View) {

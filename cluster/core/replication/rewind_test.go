@@ -84,6 +84,13 @@ func init() {
 		w.replicate()
 		expect(stateOf(dr) == NeedsResync, "a past rewind excuses a restored primary")
 	}
+	stories["REPL_FORGOT"] = func(w *world, _, dr *side) {
+		w.replicate()
+		dr.takeBackup()
+		w.replicate()
+		w.restore(dr)
+		w.catchUp()
+	}
 	stories["REPL_SALVAGED_PROMOTE"] = func(w *world, prod, dr *side) {
 		w.replicate()
 		w.must(prod, Request{Op: OpDemote})

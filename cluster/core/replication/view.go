@@ -70,6 +70,7 @@ type View struct {
 	Next     Point `json:"next,omitzero"`
 	Current  ID    `json:"current,omitzero"`
 	Incoming ID    `json:"incoming,omitzero"` // the point that is being received
+	Previous ID    `json:"previous,omitzero"` // the base before Base (R29)
 
 	MemberView
 }
@@ -160,7 +161,7 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	}
 	v := View{Link: l.ID, Gen: l.Gen, Role: l.Role, State: State(l.State), Stopped: l.Stopped, Resync: l.Resync,
 		Promoting: l.PromotingMs != 0, SizeBytes: sizeBytes, Points: received(has), Incoming: incoming(has),
-		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current}
+		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current, Previous: l.Previous}
 	if g := &l.Group; grouped(l) {
 		v.MemberView = MemberView{Group: g.ID, Members: int(g.Members), Complete: point(g.Complete), Chosen: g.Chosen,
 			Added: g.Added, Joining: g.Joining, Abandoned: v.Promoting && !within(nowMs, l.PromotingMs, announcementMs)}
