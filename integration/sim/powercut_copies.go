@@ -27,6 +27,9 @@ type copier struct {
 	number  byte     // of the last backup
 
 	untilNs int64 // it abandons its work then
+	// The good copies of the last writes have returned late, so the primary may lack a point that
+	// the replica has. Only an operator may discard that point.
+	mayResync bool
 }
 
 var errAbandoned = errors.New("no answer in time")
@@ -73,7 +76,7 @@ func (c *lossyCut) copyUntil(cutNs int64) {
 		if _, err := x.replicate(); err == nil {
 			c.w.count.hit("recovery point in the lost seconds")
 		}
-		x.untilNs = forever
+		x.untilNs, x.mayResync = forever, c.late
 	}
 }
 
@@ -185,7 +188,7 @@ func (x *copier) replicate() ([16]byte, error) {
 		return replication.Side{Owner: x.owner(vol), Admit: func(*replication.View) bool { return true },
 			Observation: replication.Request{Link: replication.ID{1}, IntervalMs: 1, Nonce: x.nonce()}}
 	}
-	for ; ; x.w.runUntil(min(x.w.sched.nowNs+10*ms, x.untilNs), nil) {
+	for states := "none"; ; x.w.runUntil(min(x.w.sched.nowNs+10*ms, x.untilNs), nil) {
 		var primary replication.View
 		askedMs := x.w.setWallClocks()
 		reply, err := replication.Exchange(side(x.replica), func(mine replication.View) (*replication.View, error) {
@@ -196,9 +199,15 @@ func (x *copier) replicate() ([16]byte, error) {
 		if err == nil && reply.Pull != nil {
 			err = x.pull(reply.Pull)
 		}
-		if errors.Is(err, errAbandoned) {
-			return [16]byte{}, fmt.Errorf("%w; the primary: %+v; the replica: %+v", err, primary, reply.View)
+		if err == nil && x.mayResync && reply.View.State == replication.NeedsResync {
+			x.mayResync = false
+			_, err = replication.Command(x.owner(x.replica),
+				replication.Request{Op: replication.OpResync, Nonce: x.nonce()})
 		}
+		if errors.Is(err, errAbandoned) {
+			return [16]byte{}, fmt.Errorf("%w; the last states: %s", err, states)
+		}
+		states = fmt.Sprintf("%d on the primary, %d on the replica", primary.State, reply.View.State)
 		current := reply.View.Current
 		synced := primary.LagMs >= 0 && askedMs-primary.LagMs > beganMs
 		if err != nil || (reply.Pull == nil && current == primary.Base.ID && synced) {
