@@ -42,6 +42,8 @@ func (x *disk) overdueNs(t *clock) int64 {
 		return t.now - max(x.list.sentNs, t.sleptNs)
 	case x.drive.creditDueNs != 0:
 		return t.now - max(x.drive.creditDueNs, t.sleptNs)
+	case x.witness.neededNs != 0:
+		return t.now - max(x.witness.neededNs, t.sleptNs)
 	case x.probedNs != 0 && t.now-max(x.probedNs, t.sleptNs) >= lostAfterNs:
 		return t.now - max(x.probedNs, t.sleptNs)
 	}
@@ -84,7 +86,8 @@ func (l disks) hangs(x *disk, t *clock, hangNs int64) bool {
 // true of all disks of an idle volume.
 func (x *disk) idle() bool {
 	return x.link.up && x.link.started && !x.link.nodeDead && x.away.drop == dropNone &&
-		len(x.chain.sent) == 0 && x.list.sentNo <= x.list.storedNo && x.probedNs == 0 && !x.withholdsCredit()
+		len(x.chain.sent) == 0 && x.list.sentNo <= x.list.storedNo && x.probedNs == 0 && !x.withholdsCredit() &&
+		x.witness.neededNs == 0
 }
 
 // backOff sets when a disk may join again: later each time, so that a flapping disk does not cost
@@ -169,7 +172,7 @@ func (o *Owner) watchMembers() {
 	}
 	if slowest != nil { // never two simultaneously: the slow one may be this node (B: L5)
 		o.dropSlowDisk(slowest,
-			fmt.Sprintf("it has not acknowledged a write for %d ms", slowest.overdueNs(&o.clock)/ms))
+			fmt.Sprintf("it has not answered a request for %d ms", slowest.overdueNs(&o.clock)/ms))
 	}
 	o.proposeDrop()
 }

@@ -147,7 +147,7 @@ func (x *disk) stop(nowNs int64) {
 		x.link.owesNs = nowNs
 	}
 	x.link.started, x.link.stream = false, 0
-	x.witness.asked, x.witness.timed = question{}, question{} // the answers are lost with the stream
+	x.witness = witness{heard: x.witness.heard, slowUntilNs: x.witness.slowUntilNs} // answers are lost with the stream
 	for i := range x.chain.sent {
 		x.chain.sent[i].live = false
 	}

@@ -29,6 +29,7 @@ type witness struct {
 	timed       question // one at a time is timed, until it is answered
 	heard       uint64   // the highest id that the disk has answered
 	slowUntilNs int64
+	neededNs    int64 // since when reads wait for an answer that no other disk can give; 0: none does
 }
 
 // question is a Read or Verify.
@@ -59,6 +60,7 @@ func (w *witness) slow(nowNs int64) bool {
 // verified takes a disk's answer to a Read or Verify. A damaged disk confirms nothing (B: C18): it
 // may have forgotten a later owner's fence, and an empty replacement disk never had that fence.
 func (o *Owner) verified(x *disk, r *raid.DiskReply) {
+	x.witness.neededNs = 0
 	if x.damaged {
 		return
 	}
@@ -159,9 +161,20 @@ func (o *Owner) verifyExtent(extent uint32, after uint64) {
 			}
 		}
 		if next == nil {
+			o.demandAnswers(extent, expected)
 			return
 		}
 		next.witness.ask(o.now, o.newID())
 		o.ask(next, next.witness.asked.id, &raid.ReqVerify{})
+	}
+}
+
+// demandAnswers makes the disks overdue for which strict reads wait in vain. Without a write,
+// nothing else would drop the silent disk of a mirror, whose every disk must confirm.
+func (o *Owner) demandAnswers(extent uint32, expected func(*disk) bool) {
+	for _, x := range o.shards.extent(extent) {
+		if x.inW && x.link.started && !expected(x) && x.witness.neededNs == 0 {
+			x.witness.neededNs = o.now
+		}
 	}
 }

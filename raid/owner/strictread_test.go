@@ -9,7 +9,8 @@ import (
 func init() {
 	stories = append(stories,
 		story{"OLD_CONFIRMATION", aPausedOwnerAnswersNoRead},
-		story{"RUN_UNCONFIRMED", oneDiskDoesNotConfirmALongRead})
+		story{"RUN_UNCONFIRMED", oneDiskDoesNotConfirmALongRead},
+		story{"CONFIRM_OVERDUE", aSilentMirrorDiskIsDropped})
 }
 
 func strictTrace(t testing.TB) (*trace, *tracedOwner) {
@@ -49,6 +50,38 @@ func oneDiskDoesNotConfirmALongRead(t testing.TB) {
 	if o.ends(o.beginTransfer(0, longBlocks)) == DoneRead {
 		t.Fatal("the previous owner serves the old data of A")
 	}
+}
+
+func strictMirror(t testing.TB) (*trace, *tracedOwner) {
+	tr := newTrace(t, Layout{K: 1, M: 1, UnitBytes: BlockBytes})
+	tr.strict = true
+	w := tr.serve()
+	w.write(0, 1)
+	tr.pass(60 * second) // so that no commit point or in-sync list is due
+	return tr, w
+}
+
+// B hangs, or its node is paused, so its connection stays open. Hosts only read.
+func aSilentMirrorDiskIsDropped(t testing.TB) {
+	tr, w := strictMirror(t)
+	w.held = to[DiskRequest](diskB)
+	read := w.beginRead(0, 1)
+	if tr.pass(20 * second); w.done[read].Kind != DoneRead {
+		t.Fatal("the read waits for B permanently")
+	}
+}
+
+func TestAMirrorDiskThatConfirmsLateStaysInSync(t *testing.T) {
+	tr, w := strictMirror(t)
+	for range 5 {
+		w.held = to[DiskRequest](diskB)
+		read := w.beginRead(0, 1)
+		tr.pass(500 * ms)
+		w.held = nil
+		expect(t, "the read", w.ends(read), DoneRead)
+		tr.pass(10 * second)
+	}
+	expect(t, "B is in sync", tr.v.Member(diskB).InSync && tr.v.Member(diskB).Since == tr.v.Member(diskA).Since, true)
 }
 
 func TestAStrictReadAsksOnlyTheDisksThatItNeeds(t *testing.T) {
