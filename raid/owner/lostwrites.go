@@ -108,8 +108,10 @@ func (o *Owner) noteLostWrites(x *disk, r *raid.DiskReply) {
 	}
 }
 
+// reportLostWrites names a disk once. One that has never been in sync is rebuilt anyway, and the
+// evidence may be from an earlier time at which it belonged to the volume.
 func (o *Owner) reportLostWrites(x *disk, remedy string) {
-	if !x.lost.reported {
+	if !x.lost.reported && o.v.Member(x.id).Since != 0 {
 		x.lost.reported = true
 		o.event(raid.OwnerEvent{Kind: raid.EventLostWrites, Disk: x.id, Text: remedy})
 	}

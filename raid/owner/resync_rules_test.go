@@ -618,3 +618,16 @@ func TestAResyncKeepsTheRepliesOfAtMostAsksMaxExtents(t *testing.T) {
 		t.Error("it asks about further extents")
 	}
 }
+
+// A disk that returns to a volume may still hold what it had before it left.
+func TestOnlyADiskThatWasInSyncIsBlamedForLostWrites(t *testing.T) {
+	for since, want := range map[raid.Epoch]bool{0: false, 1: true} {
+		o, x := rejoining()
+		o.v.Member(x.id).Since, o.v.Member(x.id).Stale, x.damaged = since, 1, true
+		o.noteLostWrites(x, &raid.DiskReply{EndSeq: 1})
+		blames := func(e raid.OwnerEvent) bool { return e.Kind == raid.EventLostWrites }
+		if got := slices.ContainsFunc(o.fx.Events, blames); got != want {
+			t.Errorf("in sync since epoch %d: blamed is %t", since, got)
+		}
+	}
+}
