@@ -67,6 +67,14 @@ func (l *load) reconnectAfter(m *machines, outage func()) {
 	l.connect(m)
 }
 
+// stop disconnects the host permanently.
+func (l *load) stop() {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	l.err = context.Canceled
+	l.host.Close()
+}
+
 func contents(version uint64) []byte {
 	return bytes.Repeat(binary.BigEndian.AppendUint64(nil, version), blockBytes/8)
 }

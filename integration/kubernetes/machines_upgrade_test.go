@@ -57,6 +57,7 @@ func TestMachinesWithoutAHelmRelease(t *testing.T) {
 		o.awaitHealthy()
 	})
 	o.load.verify(o.machines)
+	o.load.stop() // the last nodes would wait for it
 
 	o.sh(template + "| kubectl delete --ignore-not-found -f -") // Helm would not adopt these objects
 	o.await(`[ -z "$(k get -o name ` + nodePods + `)" ]`)
