@@ -27,9 +27,9 @@ type copier struct {
 	number  byte     // of the last backup
 
 	untilNs int64 // it abandons its work then
-	// The good copies of the last writes have returned late, so the primary may lack a point that
-	// the replica has. Only an operator may discard that point.
-	mayResync bool
+
+	pulled  []replication.ID // the points that the replica has begun to receive, in order
+	rewinds uint32           // of the primary, before the cut
 }
 
 var errAbandoned = errors.New("no answer in time")
@@ -76,7 +76,7 @@ func (c *lossyCut) copyUntil(cutNs int64) {
 		if _, err := x.replicate(); err == nil {
 			c.w.count.hit("recovery point in the lost seconds")
 		}
-		x.untilNs, x.mayResync = forever, c.late
+		x.untilNs, x.rewinds = forever, x.volume().Data.Rewinds
 	}
 }
 
@@ -199,8 +199,7 @@ func (x *copier) replicate() ([16]byte, error) {
 		if err == nil && reply.Pull != nil {
 			err = x.pull(reply.Pull)
 		}
-		if err == nil && x.mayResync && reply.View.State == replication.NeedsResync {
-			x.mayResync = false
+		if err == nil && reply.View.State == replication.NeedsResync && x.lostPointUnnoticed(&primary, &reply.View) {
 			_, err = replication.Command(x.owner(x.replica),
 				replication.Request{Op: replication.OpResync, Nonce: x.nonce()})
 		}
@@ -216,6 +215,13 @@ func (x *copier) replicate() ([16]byte, error) {
 	}
 }
 
+// lostPointUnnoticed reports whether the primary has lost a point that the replica has, although no
+// operator has accepted a loss. Only an operator may then discard that point.
+func (x *copier) lostPointUnnoticed(primary, replica *replication.View) bool {
+	wentBack := slices.Index(x.pulled, primary.Base.ID) < slices.Index(x.pulled, replica.Current)
+	return wentBack && x.volume().Data.Rewinds == x.rewinds
+}
+
 func (x *copier) nonce() (id replication.ID) {
 	for i := range id {
 		id[i] = byte(x.rnd.Uint32())
@@ -226,6 +232,7 @@ func (x *copier) nonce() (id replication.ID) {
 // pull transfers a point. A full stream replaces all that the replica holds.
 func (x *copier) pull(p *replication.Pull) error {
 	image := make([]byte, p.Stream.Size)
+	x.pulled = append(x.pulled, p.Stream.ID)
 	write := func(s wire.Span) error {
 		_, err := x.step(x.replica, wire.TransferRequest{Step: wire.StepWrite, Stream: p.Stream, Gen: p.Gen,
 			Spans: []wire.Span{s}, Data: bytes.Clone(image[s.Offset:][:s.Bytes])})

@@ -24,7 +24,8 @@ func (c *invariants) noDiskWentBack(p *process, reports []wire.VolumeReport) {
 		for _, id := range reports[i].Behind {
 			counts := c.w.count.counts
 			losses := counts[imageRestored] + counts[imageInRun] + counts[cacheLost] + counts[faultNames[faultLie]]
-			if p.judged() && losses == 0 && !c.w.history.cut {
+			rotten := c.w.called[id] != nil && c.w.called[id].rotten // that can cost its journal
+			if p.judged() && losses == 0 && !c.w.history.cut && !rotten {
 				c.w.fail("false alarm: node %d says that disk %d of volume %d went back in time",
 					p.index+1, id, reports[i].Vol)
 			}
