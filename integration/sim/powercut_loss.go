@@ -111,7 +111,8 @@ func (c *lossyCut) endHistory() {
 // resumeChecks takes what the disks hold at rest as the new basis of the invariants.
 func (c *lossyCut) resumeChecks() {
 	w := c.w
-	c.awaitMigrations()
+	w.awaitMigrations()
+	w.awaitHealth()
 	w.rest()
 	clear(w.checks.shadows)
 	w.checks.refounded(w.newestState())

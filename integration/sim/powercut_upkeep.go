@@ -103,14 +103,13 @@ func (c *lossyCut) countCutovers() {
 	}
 }
 
-// awaitMigrations demands that the migrations which the cut has interrupted complete.
-func (c *lossyCut) awaitMigrations() {
-	c.w.await("the migrations end after the power cut", 60*second, func() bool {
-		return !slices.ContainsFunc(c.w.newestState().Volumes, func(v *membership.Volume) bool {
+// awaitMigrations demands that the migrations which have begun complete.
+func (w *world) awaitMigrations() {
+	w.await("the migrations end", 60*second, func() bool {
+		return !slices.ContainsFunc(w.newestState().Volumes, func(v *membership.Volume) bool {
 			return v.Choice.Busy() || v.Planned != nil || len(v.Data.Dests) > 0
 		})
 	})
-	c.w.awaitHealth()
 }
 
 func (o *overwriter) volume() *membership.Volume { return o.w.newestState().Slot(o.s.vol.slot) }

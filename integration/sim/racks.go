@@ -105,7 +105,8 @@ func (w *world) outlivesRacks() {
 			continue
 		}
 		w.await("NVMe hosts have reconnected", 3*keepAliveMaxNs, w.fabric.connected)
-		w.sleep(noticeNs) // votes have moved by then
+		w.sleep(noticeNs)   // votes have moved by then
+		w.awaitMigrations() // a pool may have grown within one rack while another was off
 		asked := w.operator.anyone(w.newestState())
 		status := report.Judge(asked.node.View(asked.now()))
 		rack := status.Racks.Of(h.id())
