@@ -277,7 +277,7 @@ func (f *foundMap) entry(e, l uint64) (entry uint64, ok bool) {
 
 // tree returns the contents below a root.
 func (f *foundMap) tree(root uint64) *foundTree {
-	out := &foundTree{values: map[uint64]uint64{}, lost: map[uint64]loss{}}
+	out := &foundTree{values: map[uint64]uint64{}, lost: map[uint64]loss{}, marked: map[uint64]bool{}}
 	for l := range max(f.mv.SizeBytes()/raid.BlockBytes, f.mv.Pool.Home) {
 		switch e, ok := f.entry(root, l); {
 		case !ok:
@@ -296,11 +296,14 @@ func (f *foundMap) tree(root uint64) *foundTree {
 	return out
 }
 
+// lostPlace is the place in the entry of a lost block, without the bit of the seal.
+const lostPlace = 1<<39 - 2
+
 // data adds a logical block that is stored at place.
 func (f *foundMap) data(out *foundTree, l, place uint64) {
 	f.named[place] = true
 	if f.image[place] == nil {
-		out.lost[l] = dataLost
+		out.lost[l], out.marked[l] = dataLost, place == lostPlace
 	}
 	noteSectors(out.values, f.image[place], f.mv.Slot, l*sectorsEach)
 }

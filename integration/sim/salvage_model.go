@@ -39,6 +39,7 @@ const (
 // survey is what the disks hold of a volume.
 type survey struct {
 	live      map[uint64]loss
+	marked    map[uint64]bool // of live: see foundTree
 	snapshots map[[16]byte]*foundTree
 	tableLost bool // the list of snapshots is unreadable
 	damaged   bool // some lost block is in use, or may be
@@ -48,6 +49,7 @@ type survey struct {
 type foundTree struct {
 	values map[uint64]uint64 // by sector, except zeros
 	lost   map[uint64]loss   // by block
+	marked map[uint64]bool   // the lost blocks whose entry says so, and names no place
 }
 
 // salvaged reports whether a volume or one of its ancestors was forced or rewound.
@@ -143,7 +145,8 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 	}
 	head := f.image[pool.Home]
 	f.readMoveRecord(head)
-	out.live = f.tree(le.Uint64(head[40:])).lost
+	live := f.tree(le.Uint64(head[40:]))
+	out.live, out.marked = live.lost, live.marked
 	var hiddenRoots []uint64 // of deleted snapshots, and of a clone's base tree
 	if f.mv.Origin != nil {
 		hiddenRoots = append(hiddenRoots, le.Uint64(head[272:]))
