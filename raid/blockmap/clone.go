@@ -26,17 +26,23 @@ type cloneHead struct {
 	blocks uint64 // size of the origin; 0: the volume is not a clone
 	cursor uint64 // the first logical block that flattening has not passed
 	base   entry  // root of the base tree
+
+	// settled is set once the cluster has accepted the flatten as complete, so its copies are durable.
+	// Origin.Pinned does not remember that, because a rewind pins the origin again (MEND_SETTLED).
+	settled bool
 }
 
 func (h *cloneHead) encode(b []byte) {
 	binary.LittleEndian.PutUint64(b, h.blocks)
 	binary.LittleEndian.PutUint64(b[8:], h.cursor)
 	binary.LittleEndian.PutUint64(b[16:], uint64(h.base))
+	b[24] = byteOf(h.settled)
 }
 
 func (h *cloneHead) decode(b []byte) {
 	le := binary.LittleEndian
-	*h = cloneHead{blocks: le.Uint64(b), cursor: le.Uint64(b[8:]), base: entry(le.Uint64(b[16:]))}
+	*h = cloneHead{blocks: le.Uint64(b), cursor: le.Uint64(b[8:]), base: entry(le.Uint64(b[16:])),
+		settled: b[24] == 1}
 }
 
 // dependent reports whether the volume still needs its parent.
@@ -84,6 +90,16 @@ func (c *Clone) locate(l uint64) (s source, ok bool) {
 func (c *Clone) unlink(leaf *block, l uint64) {
 	leaf.setEntry(c.m.shape.index(c.m.shape.levels-1, l), 0)
 	c.m.change.touch(leaf)
+}
+
+// SetPinned updates Origin.Pinned.
+func (c *Clone) SetPinned(pinned bool) { c.m.cfg.Origin.Pinned = pinned }
+
+// noteSettled is called before each change.
+func (c *Clone) noteSettled() {
+	if h, cfg := &c.m.head.clone, &c.m.cfg; cfg.Seals && h.blocks > 0 && !h.dependent() && !cfg.Origin.Pinned {
+		h.settled = true
+	}
 }
 
 // abandonFlatten makes the clone inherit from its parent again, and leaks the copies.

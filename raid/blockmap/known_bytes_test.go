@@ -57,7 +57,7 @@ func TestKnownBytesOfTheHead(t *testing.T) {
 		keep:    Schedule{0xfffe, 0xfffd, 0xfffc, 0, true, false, ""},
 		copying: Copy{filledID(0xa1), filledID(0xa2), top64 - 4, true}, missed: top64 - 5, takenMs: top63,
 		tables: 63, parts: 2, trend: trend{{top63 - 1, -2}, {top63 - 2, -3}}, hints: hints{0: 1, 511: 2},
-		clone: cloneHead{HomeMax, HomeMax - 2, zeros(generationMax)}, move: newMoveRecord(mv),
+		clone: cloneHead{HomeMax, HomeMax - 2, zeros(generationMax), false}, move: newMoveRecord(mv),
 		link: Link{ID: filledID(0xb1), Base: filledID(0xb2), Offered: filledID(0xb3), Next: filledID(0xb4),
 			Current: filledID(0xb5), Gen: top64, SizeBytes: top64 - 1, SyncedMs: top63, IncomingMs: top63 - 1,
 			LastMs: top63 - 2, PromotingMs: top63 - 3, Keep: Schedule{Hourly: 1, Daily: 2, Weekly: 3},

@@ -173,7 +173,7 @@ func (m *Map) startMend() {
 		h.mend.lostEnd = max(h.mend.lostEnd, m.cfg.Blocks)
 		// Below the level of seals, a salvage also pins the origin of a flatten that has long been
 		// complete.
-		unfinished := m.cfg.Origin.Pinned && (m.cfg.Seals || h.clone.dependent())
+		unfinished := m.cfg.Origin.Pinned && !h.clone.settled && (m.cfg.Seals || h.clone.dependent())
 		if unfinished || h.clone.cancelled() {
 			m.Clone.abandonFlatten()
 		}

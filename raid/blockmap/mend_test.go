@@ -284,14 +284,27 @@ var mendStories = map[string]func(t testing.TB) string{
 	// The head says that the flatten is complete, but a copy was never stored.
 	"MEND_FLATTEN": func(t testing.TB) string {
 		c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
-		c.flatten()
-		copied, _ := c.m.Clone.locate(0)
 		c.m.cfg.Origin.Pinned, c.m.cfg.Seals = true, true
+		c.flatten()
+		c.mustWrite(1, filled(2))
+		copied, _ := c.m.Clone.locate(0)
 		c.salvage(map[uint64][]byte{copied.place: filled(0xEE)})
 		why := c.holds(0, 0, 1)
 		c.flatten()
 		c.parent = nil
 		return why + c.holds(0, 0, 1)
+	},
+	// The origin of a flattened clone was deleted long ago. A rewind pins it again, and a salvage follows.
+	"MEND_SETTLED": func(t testing.TB) string {
+		c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
+		c.m.cfg.Origin.Pinned, c.m.cfg.Seals = true, true
+		c.flatten()
+		c.m.Clone.SetPinned(false)
+		c.mustWrite(1, filled(2))
+		c.m.Clone.SetPinned(true)
+		c.data[0] = 0xEE
+		c.salvage(nil)
+		return c.holds(0, 0, 1)
 	},
 	// The head does not know snapshot b, so it lets writes change the blocks of b.
 	"MEND_TABLE": func(t testing.TB) string {

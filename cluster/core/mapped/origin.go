@@ -175,6 +175,7 @@ func (v *Volume) FollowFamily(was *membership.Volume) {
 	if v.Map != nil { // it is older than the Activate of a salvage
 		v.Map.Blocks.SetSalvages(now.Data.Salvages)
 		v.Map.Blocks.SetOriginSalvages(now.OriginSalvages())
+		v.Map.Blocks.Clone.SetPinned(now.Origin.Pins())
 	}
 	if v.Map != nil && (now.Access.ShutOut != was.Access.ShutOut || now.Rollbacks() != was.Rollbacks()) {
 		v.Map.Origin.DropWaiting()
