@@ -2,6 +2,7 @@ package blockmap
 
 import (
 	"encoding/binary"
+	"slices"
 
 	"clade/raid"
 )
@@ -108,6 +109,12 @@ func (c *cache) trim() {
 		delete(c.known, b.place)
 		c.recycle(b)
 	}
+}
+
+// evict removes one block, so that it is read again.
+func (c *cache) evict(place uint64) {
+	c.ring = slices.DeleteFunc(c.ring, func(b *block) bool { return b.place == place })
+	delete(c.known, place)
 }
 
 // recycle keeps a few buffers for reuse. The others are garbage, so a cache that shrinks returns

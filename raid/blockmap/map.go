@@ -256,7 +256,7 @@ func (m *Map) loadHead() bool {
 	tooLarge := m.cfg.contains(sealBit - 1) // from 2 PiB on, a place could not be told from a seal
 	if m.loader.headLost = tooLarge || m.head.decode(b.data, &m.cfg) != nil; m.loader.headLost {
 		m.loader.lost[m.cfg.Home], m.loader.lack = true, m.cfg.Home+1
-		m.cache.clear()
+		m.cache.evict(m.cfg.Home) // the spare stays, or a request would wait for the two reads by turns
 		return false
 	}
 	m.known = true

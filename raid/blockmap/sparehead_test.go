@@ -225,6 +225,18 @@ func TestAMapWithoutBothHeadsIsLost(t *testing.T) {
 	}
 }
 
+func TestRequestsFailIfASalvagedHeadIsReadableButInvalid(t *testing.T) {
+	for _, cfg := range []Config{thin, sealedThin()} {
+		s := newStraight(t, cfg)
+		s.mustWrite(0, filled(1))
+		s.salvage(map[uint64][]byte{thin.Home: filled(0xEE), thin.sparePlace(): filled(0xEE)})
+		for range 2 {
+			expect(t, "unreadable", s.unreadable(0), true)
+		}
+		expect(t, "reported", s.m.Space().Headless, true)
+	}
+}
+
 // A flatten that was running starts again, and a complete one stays complete.
 func TestASpareHeadKnowsWhetherAFlattenIsComplete(t *testing.T) {
 	for _, complete := range []bool{false, true} {
