@@ -151,7 +151,7 @@ func (o *Owner) watchMembers() {
 		switch {
 		case o.delaysWrites(x):
 			o.dropSlowDisk(x, "it is much slower than other disks, and delays writes")
-		case o.avoids(x):
+		case o.avoids(x) && !o.salvaging():
 			o.dropDisk(x, dropAvoided, "it is much slower than other disks")
 		case !x.inW:
 			if overdue > timeoutNs/2 && !excused() {
@@ -203,8 +203,10 @@ func (o *Owner) proposeDrop() {
 			}
 			continue
 		}
-		if x.inSync && !o.v.Suffices(o.disks.where(stays)) {
-			if why == "" {
+		if tooFew := !o.v.Suffices(o.disks.where(stays)); x.inSync && (tooFew || o.salvageAwaits(x)) {
+			if why == "" && !tooFew {
+				why = fmt.Sprintf("%s disk %d: %s", salvageWaitsText, x.id, x.away.dropText)
+			} else if why == "" {
 				why = fmt.Sprintf("too few disks are in sync without disk %d: %s", x.id, x.away.dropText)
 			}
 			refused := x.away.drop == dropGap || x.away.drop == dropGone

@@ -202,6 +202,11 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 		f.why = "its disks have just been opened, and it waits a few seconds for " + absent.Text()
 		return nil, ""
 	}
+	absent := asked.Minus(heard).Minus(v.GoneForGood)
+	if v.ParityFrom != 0 && len(absent) > 0 && waited < salvageWaitNs {
+		f.why = salvageWaitsText + " " + absent.Text()
+		return nil, ""
+	}
 	f.choice = best
 	return best.command(), ""
 }

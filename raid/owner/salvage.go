@@ -2,6 +2,7 @@ package owner
 
 import (
 	"bytes"
+	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -24,6 +25,9 @@ const (
 
 	salvageWindow  = 8 // regions that are read simultaneously
 	salvageRetryNs = 100 * ms
+	// salvageWaitNs is how long a salvage waits for a disk that goes away, as in a reboot. Until the
+	// parity is recomputed, that disk has the only copy of its data blocks.
+	salvageWaitNs = 300 * second
 )
 
 // AllowSalvage tells the owner that an operator can salvage the volume.
@@ -178,6 +182,7 @@ type parityRepair struct {
 	round   []uint32       // those that have yet to be read in this round
 	nextNs  int64          // of the next round
 	lost    uint64         // rows
+	awayNs  int64          // since when it has waited for a disk; 0: it does not
 	marks   join           // counts the jobs that mark parity blocks as lost
 }
 
@@ -186,6 +191,17 @@ func (o *Owner) salvaging() bool { return o.v.ParityFrom != 0 }
 
 const salvagingText = "its parity is being recomputed after a salvage"
 
+const salvageWaitsText = "its salvage waits up to 5 minutes for"
+
+// salvageAwaits reports whether a disk stays in sync although it does not answer.
+func (o *Owner) salvageAwaits(x *disk) bool {
+	if !o.salvaging() || x.away.drop == dropDamaged {
+		return false
+	}
+	o.parity.awayNs = cmp.Or(o.parity.awayNs, o.now)
+	return o.now-o.parity.awayNs < salvageWaitNs
+}
+
 // salvageStep continues the repair of parity, and tells Raft when it is complete.
 func (o *Owner) salvageStep() {
 	p := &o.parity
@@ -193,6 +209,7 @@ func (o *Owner) salvageStep() {
 	if !o.salvaging() || o.release.on || slices.ContainsFunc(o.disks, unreadable) {
 		return
 	}
+	p.awayNs = 0
 	for int(p.extent) < len(o.v.Extents) {
 		if !p.planned && !o.planParity() {
 			return

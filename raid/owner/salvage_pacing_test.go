@@ -75,7 +75,7 @@ func TestASalvageWaitsForEveryInSyncDisk(t *testing.T) {
 	w.cut(diskC)
 	expect(t, "Reads while C is in sync", sentWithin[*ReqRead](w, 100*ms), "")
 	w.held = nil
-	tr.pass(100 * ms)
+	tr.pass(301 * second)
 	expect(t, "served when C is stale", w.o.Admitting(), true)
 }
 

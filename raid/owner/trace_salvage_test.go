@@ -17,6 +17,8 @@ func init() {
 		story{"SALVAGE_NEW_ADVISED", aLostGrowthIsSalvaged},
 		story{"SALVAGE_CREATED", firstDisksCountOnlyIfNeeded}, story{"SALVAGE_PROOF", aSalvageInventsNoBlock},
 		story{"SALVAGE_ONE_VERSION", aSalvageKeepsOneRecognizedVersion},
+		story{"SALVAGE_AWAITS", aSalvageAwaitsARebootingNode(false)},
+		story{"SALVAGE_AWAITS_FENCE", aSalvageAwaitsARebootingNode(true)},
 		story{"SALVAGE_WRITABLE", aLostRowIsWritableRightAfterASalvage})
 }
 
@@ -302,6 +304,43 @@ func aSalvageOutlivesItsOwner(t testing.TB) {
 	w.kill()
 	tr.awaitSalvage()
 	tr.heal()
+}
+
+// salvageWithoutB begins a salvage, and takes disk B away before any parity is recomputed.
+func salvageWithoutB(t testing.TB, newOwner bool) (*trace, *tracedOwner) {
+	tr := unequalLosses(t)
+	tr.requestSalvage()
+	w := tr.takeover()
+	w.held = is[*ReqRead]
+	tr.until("the salvage has begun", func() bool { return tr.v.ParityFrom != 0 })
+	tr.pass(100 * ms)
+	tr.lose(diskB)
+	if w.held = nil; newOwner {
+		w.kill()
+		w = tr.takeover()
+	}
+	return tr, w
+}
+
+// B has the only copy of block 1, because the parity of that row is outdated.
+func aSalvageAwaitsARebootingNode(newOwner bool) func(testing.TB) {
+	return func(t testing.TB) {
+		tr, w := salvageWithoutB(t, newOwner)
+		tr.pass(295 * second)
+		tr.restore(diskB)
+		tr.until("the volume is served", w.o.Admitting)
+		w.mustRead(1, 11)
+		tr.heal()
+	}
+}
+
+func TestASalvageContinuesWithoutADiskThatStaysAway(t *testing.T) {
+	for _, newOwner := range []bool{false, true} {
+		tr, w := salvageWithoutB(t, newOwner)
+		tr.pass(300 * second)
+		tr.until("the volume is served", w.o.Admitting)
+		w.mustRead(0, 21)
+	}
 }
 
 // B has lost a write, and A a block. Rebuilding B would lose block 1 too, which is old.
