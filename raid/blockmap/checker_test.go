@@ -21,6 +21,14 @@ func (r *run) committed() (h head, table []Snapshot) {
 		}
 		blocks--
 	}
+	if spare := get(r.cfg.Home + 1 + spareTable); h.mend.sealedFrom != 0 && h.tables <= spareTable && !isZero(spare) {
+		var got, want [perTable]Snapshot
+		decodeTable(got[:], spare)
+		if decodeTable(want[:], get(r.cfg.Home+1)); got != want {
+			panic("the spare of the table is outdated")
+		}
+		blocks = spareTable
+	}
 	for i := range blocks {
 		for n := range perTable {
 			var s Snapshot

@@ -51,12 +51,15 @@ func (k *Keeper) ZeroUnused(token uint64, list *LostRows) {
 	})
 }
 
-// writeZeros adds an unused block to the change. If the map has a spare head, the commit puts that
-// back in its place.
+// writeZeros adds an unused block to the change. If the map has a spare head or a spare of the table
+// there, the commit puts that back in its place.
 func (m *Map) writeZeros(place uint64) {
-	if place == m.cfg.sparePlace() {
+	switch {
+	case place == m.cfg.Home+1+spareTable && m.hasSpareTable() && m.head.tables > 0 && m.Snapshots.table != nil:
+		m.Snapshots.tabled(0)
+	case place == m.cfg.sparePlace(), place == m.cfg.Home+1+spareTable:
 		m.change.touch(m.cache.put(place, nil))
-	} else {
+	default:
 		m.change.write(place*raid.BlockBytes, zeroBlock[:])
 	}
 }
@@ -66,8 +69,8 @@ func (m *Map) writeZeros(place uint64) {
 func (m *Map) mayBeInUse(place uint64) bool {
 	r := &m.space
 	if !r.allocatable(place) {
-		spareTable := place > m.cfg.Home+uint64(m.head.tables) && place <= m.cfg.Home+tableBlocks
-		return !spareTable
+		unused := place > m.cfg.Home+uint64(m.head.tables) && place <= m.cfg.Home+tableBlocks
+		return !unused
 	}
 	page, bitmap, _ := r.page(place)
 	if r.held[place] || r.avoided.contains(page) { // the bitmap does not show what moves need

@@ -172,7 +172,7 @@ var mendStories = map[string]func(t testing.TB) string{
 			s.mustWrite(0, filled(1))
 			s.create("a")
 			s.mustWrite(1, filled(2))
-			s.owner.lost = map[uint64]bool{thin.Home + 1: true}
+			s.owner.lost = map[uint64]bool{thin.Home + 1: true, thin.Home + 1 + spareTable: true}
 			s.salvage(map[uint64][]byte{s.pathTo(0)[depth]: filled(0)})
 			if !s.unreadable(0) {
 				why += "a lost block is readable. "

@@ -190,6 +190,9 @@ func (k *Keeper) tabled(slot int) {
 	}
 	k.m.change.touch(b)
 	k.m.head.tables = max(k.m.head.tables, uint32(slot/perTable+1))
+	if first == 0 && k.m.hasSpareTable() {
+		k.m.change.touch(k.m.cache.put(k.m.cfg.Home+1+spareTable, b.data))
+	}
 }
 
 // CheckName returns why a snapshot cannot have this name.

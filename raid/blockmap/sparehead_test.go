@@ -104,6 +104,36 @@ var tornStories = map[string]func(t testing.TB) string{
 		}
 		return ""
 	},
+	// The table's only block is torn twice, the second time just after a mend.
+	"SPARE_TABLE": func(t testing.TB) (why string) {
+		s := newStraight(t, sealedThin())
+		s.mustWrite(0, filled(1))
+		a := s.create("a")
+		s.mustWrite(0, filled(2))
+		b := s.create("b")
+		s.mustWrite(0, filled(3))
+		for range 2 {
+			s.tear(thin.Home + 1)
+			why += s.holds(a, 0, 1) + s.holds(b, 0, 2) + s.holds(0, 0, 3)
+		}
+		if s.m.Space().LostSnapshots {
+			why += "a loss is reported"
+		}
+		return why
+	},
+	// The table has grown into the place of its spare, and that block has lost its write.
+	"SPARE_TABLE_REPLACED": func(t testing.TB) string {
+		s := newStraight(t, sealedThin())
+		s.mustWrite(0, filled(1))
+		kept := len(s.createMany(spareTable * perTable))
+		older := s.versions(thin.Home + 1 + spareTable)
+		s.create("last")
+		s.salvage(older)
+		if r := s.run((*Keeper).List); r.Entries != kept {
+			return fmt.Sprintf("the table has %d entries, not %d", r.Entries, kept)
+		}
+		return ""
+	},
 	// The second block of the table is torn.
 	"MEND_TORN_TABLE": func(t testing.TB) string {
 		s := newStraight(t, sealedThin())
@@ -222,6 +252,24 @@ func TestAMapWithoutBothHeadsIsLost(t *testing.T) {
 			expect(t, name, s.done[token].Kind, raid.DoneUnreadable)
 		}
 		expect(t, name+": reported", s.m.Space().Headless, true)
+	}
+}
+
+func TestSnapshotsWithoutAReadableTableAreReportedAsLost(t *testing.T) {
+	for name, torn := range map[string][]uint64{
+		"the spare is torn too":          {thin.Home + 1, thin.Home + 1 + spareTable},
+		"the table is from before seals": {thin.Home + 1},
+	} {
+		s := newStraight(t, thin)
+		s.mustWrite(0, filled(1))
+		s.create("a")
+		if s.m.AllowSeals(); len(torn) > 1 {
+			s.create("b")
+		}
+		s.mustWrite(1, filled(2))
+		s.tear(torn...)
+		expect(t, name+": snapshots", len(s.run((*Keeper).List).Snapshots), 0)
+		expect(t, name+": reported", s.m.Space().LostSnapshots, true)
 	}
 }
 
