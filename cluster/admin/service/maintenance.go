@@ -63,6 +63,9 @@ func LayoutChange(s *report.Status, v *report.VolumeStatus, layout string) (
 	switch {
 	case err != nil || (want == has && v.NextLayout == ""):
 		return raid.Layout{}, "", err
+	case want != has && v.Scrub.Lost > 0: // it would wait for those rows forever, and delay evacuations
+		return raid.Layout{}, "", invalid("layout %s needs every block of volume %s, and some are lost; "+
+			"clade status says what to do", layout, v.Name)
 	case want.M == 0 && has.M > 0:
 		warning = "the volume then has no redundancy: if a disk fails, it loses data"
 	case want.M < has.M:

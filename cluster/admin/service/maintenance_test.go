@@ -5,6 +5,7 @@ import (
 	"testing/synctest"
 
 	"clade/cluster/api"
+	"clade/cluster/core/report"
 )
 
 func TestAScrubIsRequestedAgainAfterAFailover(t *testing.T) {
@@ -34,5 +35,19 @@ func TestAScrubIsRequestedAgainAfterAFailover(t *testing.T) {
 				t.Errorf("%s: %d requests, want %d", name, len(n.executed), c.requests)
 			}
 		})
+	}
+}
+
+func TestAVolumeWithLostRowsKeepsItsLayout(t *testing.T) {
+	for _, c := range []struct {
+		lostRows uint64
+		layout   string
+		refused  bool
+	}{{0, "2+2", false}, {1, "2+2", true}, {1, "2+1", false}} { // the last one cancels a change
+		v := &report.VolumeStatus{Layout: "2+1", NextLayout: "1+2"}
+		v.Scrub.Lost = c.lostRows
+		if _, _, err := LayoutChange(&report.Status{}, v, c.layout); (err != nil) != c.refused {
+			t.Errorf("%+v: %v", c, err)
+		}
 	}
 }
