@@ -61,7 +61,8 @@ func (c *chain) quietNs(t *clock) int64 {
 // answers reports whether a disk responds. One that does not may be lost, though it is too early to
 // say so.
 func (x *disk) answers(t *clock, hangNs int64) bool {
-	return x.away.drop == dropNone && x.link.started && x.chain.quietNs(t) <= hangNs/4*x.drive.patience()
+	quietNs := max(x.chain.quietNs(t), x.witness.quietNs(t))
+	return x.away.drop == dropNone && x.link.started && quietNs <= hangNs/4*x.drive.patience()
 }
 
 // hangs reports whether a disk may be dropped after HangNs instead of AckTimeoutNs: it alone has

@@ -304,6 +304,7 @@ func (o *Owner) refused(x *disk, r *raid.DiskReply) {
 	}
 	if out := o.reads.inFlight.take(x, r.ID); out != nil {
 		x.readFailed = o.now + second
+		x.witness.refused(r.ID)
 		o.requeue(out)
 		return
 	}

@@ -49,12 +49,28 @@ func (w *witness) hear(id uint64) {
 	}
 }
 
+// refused takes the refusal of a Read. The disk is not silent, and a read that needs it asks again.
+func (w *witness) refused(id uint64) {
+	w.neededNs = 0
+	if id == w.asked.id {
+		w.asked.atNs -= verifyAgainNs
+	}
+}
+
 // slow reports whether reads must not count on the disk's next answer.
 func (w *witness) slow(nowNs int64) bool {
 	if w.timed.id > w.heard && nowNs-w.timed.atNs >= confirmPatienceNs {
 		w.slowUntilNs = nowNs + confirmDistrustNs
 	}
 	return nowNs < w.slowUntilNs
+}
+
+// quietNs returns for how long the disk has left reads without a confirmation that they need.
+func (w *witness) quietNs(t *clock) int64 {
+	if w.neededNs == 0 {
+		return 0
+	}
+	return t.now - max(w.neededNs, t.wokeNs)
 }
 
 // verified takes a disk's answer to a Read or Verify. A damaged disk confirms nothing (B: C18): it

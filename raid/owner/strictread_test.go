@@ -1,6 +1,7 @@
 package owner_test
 
 import (
+	"slices"
 	"testing"
 
 	. "clade/raid"
@@ -69,6 +70,34 @@ func aSilentMirrorDiskIsDropped(t testing.TB) {
 	if tr.pass(20 * second); w.done[read].Kind != DoneRead {
 		t.Fatal("the read waits for B permanently")
 	}
+}
+
+// Either disk may be the one that returns, so neither may become stale (B: C17).
+func TestNoDiskIsDroppedWhileAllAreSilent(t *testing.T) {
+	for _, lost := range []DiskID{diskA, diskB} {
+		tr, w := strictMirror(t)
+		w.held = to[DiskRequest](diskA, diskB)
+		w.beginRead(0, 1)
+		tr.pass(20 * second)
+		expect(t, "disks in sync", len(tr.v.InSync()), 2)
+		w.held = to[DiskRequest](lost)
+		tr.pass(20 * second)
+		expect(t, "a later read", w.ends(w.beginRead(0, 1)), DoneRead)
+	}
+}
+
+func TestADiskThatRefusesAStrictReadIsNotSilent(t *testing.T) {
+	tr, w := strictTrace(t)
+	tr.pass(60 * second)
+	w.held = to[DiskRequest](diskA, diskB, diskC)
+	read := w.beginRead(0, 1)
+	tr.pass(60 * ms)
+	w.nack(take[*ReqRead](w, diskA)[0], NackRefused)
+	w.held = nil
+	expect(t, "the read", w.ends(read), DoneRead)
+	tr.pass(20 * second)
+	dropped := func(e OwnerEvent) bool { return e.Kind == EventDropped }
+	expect(t, "a disk was dropped", slices.ContainsFunc(w.events, dropped), false)
 }
 
 func TestAMirrorDiskThatConfirmsLateStaysInSync(t *testing.T) {
