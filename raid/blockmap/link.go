@@ -43,8 +43,7 @@ type Link struct {
 	Next    [16]byte // the point that is offered after that
 	Current [16]byte // replica: the snapshot that it equals, apart from an unfinished copy
 
-	Unreadable [16]byte // a point that could not be sent, because blocks of it are lost
-	Previous   [16]byte // primary: the point that was the base before Base; it is not pinned
+	Hints LinkHints
 
 	Stopped  bool // the link has ended
 	Resync   bool // replica: an operator has allowed it to replace its contents
@@ -62,6 +61,12 @@ type Link struct {
 	PromotingMs int64  // when a promotion was announced; 0: none is
 	PromotedMs  int64  // when the volume was last promoted; 0: never, or by an earlier release
 	SizeBytes   uint64 // of the point that is being received, or that State is about
+}
+
+// LinkHints are points that a Link remembers without pinning them. Earlier releases erase them.
+type LinkHints struct {
+	Unreadable [16]byte // a point that could not be sent, because blocks of it are lost
+	Previous   [16]byte // primary: the point that was the base before Base
 }
 
 // LinkGroup is the part of a Link that only the members of a replicated group use. It needs feature
@@ -145,8 +150,8 @@ func (l *Link) encode(b []byte) {
 		le.PutUint64(b[atLinkNumbers+16+8*i:], uint64(*ms))
 	}
 	l.Keep.encode(b[atLinkKeep:])
-	copy(b[atLinkUnreadable:], l.Unreadable[:])
-	copy(b[atLinkPrevious:], l.Previous[:])
+	copy(b[atLinkUnreadable:], l.Hints.Unreadable[:])
+	copy(b[atLinkPrevious:], l.Hints.Previous[:])
 	le.PutUint64(b[atLinkPromoted:], uint64(l.PromotedMs))
 	b[atLinkRole], b[atLinkState] = byte(l.Role), l.State
 	for i, set := range l.flags() {
@@ -170,7 +175,7 @@ func (l *Link) decode(b []byte) {
 		*ms = int64(le.Uint64(b[atLinkNumbers+16+8*i:]))
 	}
 	l.Keep.decode(b[atLinkKeep:])
-	l.Unreadable, l.Previous = [16]byte(b[atLinkUnreadable:]), [16]byte(b[atLinkPrevious:])
+	l.Hints.Unreadable, l.Hints.Previous = [16]byte(b[atLinkUnreadable:]), [16]byte(b[atLinkPrevious:])
 	l.PromotedMs = int64(le.Uint64(b[atLinkPromoted:]))
 	l.Role, l.State = Role(b[atLinkRole]), b[atLinkState]
 	for i, set := range l.flags() {

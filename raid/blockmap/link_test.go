@@ -113,7 +113,7 @@ func TestLinkSurvivesTheOwner(t *testing.T) {
 		want := Link{ID: [16]byte{1}, Gen: 2, Role: Primary, Keep: Schedule{Hourly: 3, Daily: 4, Weekly: 5},
 			Base: [16]byte{6}, Offered: [16]byte{7}, Next: [16]byte{8}, Current: [16]byte{15: 9}, State: 10,
 			SyncedMs: -11, IncomingMs: 12, LastMs: 13, PromotingMs: 14, SizeBytes: 15, PromotedMs: 16,
-			Previous: [16]byte{17}}
+			Hints: LinkHints{Previous: [16]byte{17}}}
 		*want.flags()[flag] = true
 		s.edit(Edit{Link: want})
 		s.m = New(thin)

@@ -68,7 +68,7 @@ func nextIsC(s *situation)    { s.Link.Next = s.add(idC, blockmap.Temporary).ID 
 func unchanged(s *situation)  { s.Snapshots[0].Same = true }
 func justSynced(s *situation) { s.Link.SyncedMs = nowMs - 1 }
 func justBegan(s *situation)  { s.Link.LastMs = nowMs - 1 }
-func unreadable(s *situation) { s.Link.Unreadable = idB }
+func unreadable(s *situation) { s.Link.Hints.Unreadable = idB }
 func unpinned(s *situation)   { s.Link.Unpinned = true }
 func receivesB(s *situation)  { s.Copying.ID = idB }
 func noPoint(s *situation)    { s.Snapshots, s.Link.Current = nil, none }
@@ -121,7 +121,7 @@ func letter(id ID) string { return strings.ReplaceAll(string(id[:1]), "\x00", "-
 func linkWords(l *blockmap.Link) []string {
 	return []string{"role=" + [...]string{"none", "primary", "replica"}[l.Role],
 		"base=" + letter(l.Base), "offered=" + letter(l.Offered), "next=" + letter(l.Next),
-		"current=" + letter(l.Current), "unreadable=" + letter(l.Unreadable),
+		"current=" + letter(l.Current), "unreadable=" + letter(l.Hints.Unreadable),
 		"complete=" + letter(l.Group.Complete), "chosen=" + letter(l.Group.Chosen),
 		fmt.Sprint("members=", l.Group.Members), fmt.Sprint("hourly=", l.Keep.Hourly),
 		fmt.Sprint("stopped=", l.Stopped), fmt.Sprint("resync=", l.Resync), fmt.Sprint("damaged=", l.Damaged),

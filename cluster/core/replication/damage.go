@@ -10,7 +10,9 @@ import (
 // operator takes a point. Its successor has the same lost blocks until a host has rewritten them.
 const unreadableRetryMs = 30_000
 
-func offersUnreadable(l *blockmap.Link) bool { return l.Offered != none && l.Offered == l.Unreadable }
+func offersUnreadable(l *blockmap.Link) bool {
+	return l.Offered != none && l.Offered == l.Hints.Unreadable
+}
 
 // unreadable notes that the offered point cannot be sent, or that the changes since the base cannot
 // be found (R23).
@@ -19,7 +21,7 @@ func (c *Call) unreadable() error {
 	offered := c.Point == l.Offered
 	base := c.Point == l.Base
 	if l.ID == c.Link && (offered || base) {
-		l.Unreadable = c.Point
+		l.Hints.Unreadable = c.Point
 	}
 	return nil
 }

@@ -116,7 +116,8 @@ func ReportOf(has *blockmap.Result) *Report {
 		r.Receiving, r.Full, r.DoneBytes, r.SizeBytes = true, l.Full, has.Copying.Done, l.SizeBytes
 	case offered != nil && !l.Resync && r.State != PointUnreadable:
 		base := find(has, l.Base)
-		r.Sending, r.Full, r.SizeBytes = true, base == nil || base.Salvaged() || l.Base == l.Unreadable, offered.Size
+		r.Sending, r.SizeBytes = true, offered.Size
+		r.Full = base == nil || base.Salvaged() || l.Base == l.Hints.Unreadable
 	}
 	return r
 }

@@ -269,7 +269,7 @@ func (c *Call) promote() error {
 		l.SyncedMs = c.NowMs
 	}
 	l.Role, l.Current, l.Resync, l.Damaged, l.PromotingMs, l.LastMs = Primary, none, false, false, 0, 0
-	l.Previous = none
+	l.Hints.Previous = none
 	l.Gen++
 	c.setState(Running)
 	return nil

@@ -67,9 +67,9 @@ func (c *Call) acknowledge(point ID) {
 	case none:
 		return
 	case l.Offered:
-		l.Previous, l.Base, l.Offered, l.Next = l.Base, point, l.Next, none
+		l.Hints.Previous, l.Base, l.Offered, l.Next = l.Base, point, l.Next, none
 	case l.Next: // this side was restored from a backup
-		l.Previous, l.Base, l.Offered, l.Next = l.Base, point, none, none
+		l.Hints.Previous, l.Base, l.Offered, l.Next = l.Base, point, none, none
 	default:
 		return
 	}

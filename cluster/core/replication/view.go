@@ -161,7 +161,8 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	}
 	v := View{Link: l.ID, Gen: l.Gen, Role: l.Role, State: State(l.State), Stopped: l.Stopped, Resync: l.Resync,
 		Promoting: l.PromotingMs != 0, SizeBytes: sizeBytes, Points: received(has), Incoming: incoming(has),
-		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current, Previous: l.Previous}
+		Base: point(l.Base), Offered: point(l.Offered), Next: point(l.Next), Current: l.Current,
+		Previous: l.Hints.Previous}
 	if g := &l.Group; grouped(l) {
 		v.MemberView = MemberView{Group: g.ID, Members: int(g.Members), Complete: point(g.Complete), Chosen: g.Chosen,
 			Added: g.Added, Joining: g.Joining, Abandoned: v.Promoting && !within(nowMs, l.PromotingMs, announcementMs)}
@@ -171,7 +172,7 @@ func viewOf(has *blockmap.Result, nowMs int64, sizeBytes uint64) View {
 	if v.Damaged, v.Unreadable = l.Damaged, offersUnreadable(l); v.Unreadable && l.Offered != l.Current {
 		v.Offered = Point{ID: l.Offered}
 	}
-	if l.Unreadable == l.Base && l.Offered != none { // so that the replica asks for a full stream
+	if l.Hints.Unreadable == l.Base && l.Offered != none { // so that the replica asks for a full stream
 		v.Base = Point{ID: l.Base}
 	}
 	v.WentBack, v.Salvaged = l.WentBack, find(has, l.Current).Salvaged()
