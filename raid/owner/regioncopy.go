@@ -256,6 +256,9 @@ func (o *Owner) copyFilled(x *disk, r *raid.DiskReply) {
 		if c.damage.why != "" {
 			text += ": " + c.damage.why
 		}
+		if o.parity.scrubbing { // the drive's media is not to blame
+			c.damage.blocks = 0
+		}
 		o.event(raid.OwnerEvent{Kind: raid.EventRepaired, Disk: x.id, Blocks: c.damage.blocks, Text: text})
 	}
 }

@@ -184,6 +184,8 @@ type parityRepair struct {
 	lost    uint64         // rows
 	awayNs  int64          // since when it has waited for a disk; 0: it does not
 	marks   join           // counts the jobs that mark parity blocks as lost
+
+	scrubbing bool // the scrub that follows has not ended, so a bad block is most likely torn
 }
 
 // salvaging reports whether parity may not match its data, so that nothing may be rebuilt from it.
@@ -236,6 +238,7 @@ func (o *Owner) salvageStep() {
 func (o *Owner) scrubAfterSalvage(old *raid.Volume) {
 	if old.ParityFrom != 0 && !o.salvaging() {
 		o.scrub.request()
+		o.parity.scrubbing = true
 	}
 }
 

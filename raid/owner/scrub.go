@@ -49,6 +49,7 @@ func (o *Owner) passEnded(ended bool) {
 	if ended {
 		s := &o.scrub.ScrubStatus
 		o.forcedResync.whole = s.Lost+s.Kept+s.Skipped == 0
+		o.parity.scrubbing = false
 		o.event(raid.OwnerEvent{Kind: raid.EventScrubbed, Text: s.Found()})
 	}
 }

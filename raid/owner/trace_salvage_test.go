@@ -295,6 +295,31 @@ func aScrubFollowsASalvage(t testing.TB) {
 	tr.serve().mustRead(0, 10)
 }
 
+// Operators are told to replace a drive that has many bad blocks.
+func TestBlocksThatAPowerCutHasTornDoNotCountAgainstTheDrive(t *testing.T) {
+	tr, w := salvageTrace(t)
+	w.write(2*BlocksPerRegion, 20)
+	tr.pass(2 * second)
+	for _, d := range []DiskID{diskA, diskB, diskC} {
+		tr.applyOn(d)
+	}
+	tr.disk(diskC).Corrupt(0)
+	tr.disk(diskA).Damage()
+	tr.disk(diskB).Damage()
+	tr.powerCut(w)
+	tr.requestSalvage()
+	w = tr.awaitSalvage()
+	tr.pass(5 * second)
+	counts := func(e OwnerEvent) bool { return e.Kind == EventRepaired && e.Blocks > 0 }
+	expect(t, "a block is still bad", tr.disk(diskC).Spoilt(), false)
+	expect(t, "the torn block counts", slices.ContainsFunc(w.events, counts), false)
+
+	tr.disk(diskC).Corrupt(0)
+	w.o.Scrub(tr.now)
+	tr.pass(5 * second)
+	expect(t, "a later bad block counts", slices.ContainsFunc(w.events, counts), true)
+}
+
 func aSalvageOutlivesItsOwner(t testing.TB) {
 	tr := unequalLosses(t)
 	tr.requestSalvage()
