@@ -27,7 +27,7 @@ type cloneHead struct {
 	cursor uint64 // the first logical block that flattening has not passed
 	base   entry  // root of the base tree
 
-	// settled is set once the cluster has accepted the flatten as complete, so its copies are durable.
+	// settled is set once the cluster has accepted the flatten, so its copies are durable.
 	// Origin.Pinned does not remember that, because a rewind pins the origin again (MEND_SETTLED).
 	settled bool
 }

@@ -294,7 +294,8 @@ var mendStories = map[string]func(t testing.TB) string{
 		c.parent = nil
 		return why + c.holds(0, 0, 1)
 	},
-	// The origin of a flattened clone was deleted long ago. A rewind pins it again, and a salvage follows.
+	// The origin of a flattened clone was deleted long ago. A rewind pins it again, and a
+	// salvage follows.
 	"MEND_SETTLED": func(t testing.TB) string {
 		c := newCloned(t, leafBlocks, map[uint64]byte{0: 1})
 		c.m.cfg.Origin.Pinned, c.m.cfg.Seals = true, true
