@@ -57,15 +57,15 @@ type flight struct {
 }
 
 const (
-	// indexBytes is about what a block costs besides its data.
-	indexBytes = 160
+	// indexBytes and replyBytes are the most that a block and a reply cost besides their data.
+	indexBytes, replyBytes = 160, 256
 	// joinNs is how long a fetch serves other clones too. It ends before a clone repeats a fetch.
 	joinNs = 200 * ms
 	// flightNs is how long a reply is awaited for the cache.
 	flightNs = 2 * second
 )
 
-func (r *cachedReply) cost() int { return len(r.data) + int(r.to-r.from)*indexBytes }
+func (r *cachedReply) cost() int { return replyBytes + len(r.data) + int(r.to-r.from)*indexBytes }
 
 // SetOriginCacheBytes sets the memory for the blocks that clones inherit.
 func (n *Node) SetOriginCacheBytes(bytes int) {

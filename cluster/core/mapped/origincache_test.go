@@ -2,10 +2,13 @@ package mapped
 
 import (
 	"bytes"
+	"math/rand/v2"
+	"runtime"
 	"testing"
 
 	"clade/cluster/core/wire"
 	"clade/raid"
+	"clade/raid/blockmap"
 )
 
 // twoClones have a parent on another node, and a cache for the given number of blocks.
@@ -14,7 +17,7 @@ func twoClones(t *testing.T, blocks int) (parent, a, b *served) {
 	a, b = parent.clone("a"), parent.clone("a")
 	parent.Stop()
 	parent.Conf.Data.Owner = 2
-	a.rig.node.SetOriginCacheBytes(blocks * (raid.BlockBytes + indexBytes))
+	a.rig.node.SetOriginCacheBytes(blocks * (raid.BlockBytes + indexBytes + replyBytes))
 	return parent, a, b
 }
 
@@ -79,6 +82,36 @@ func TestTheCacheKeepsWhatHostsUse(t *testing.T) {
 	b.write(1, 1, 9)
 	b.expectBlock(1, 9)
 	a.expectFetch(1, false)
+}
+
+// The heap is the judge, because the cache's own accounting may overlook a part.
+func TestTheOriginCacheStaysWithinItsLimit(t *testing.T) {
+	const limit = 2 << 20
+	liveBytes := func() int {
+		var stats runtime.MemStats
+		runtime.GC()
+		runtime.ReadMemStats(&stats)
+		return int(stats.HeapAlloc)
+	}
+	for _, blocks := range []uint64{1, 3, blockmap.FetchBlocksMax} {
+		for _, dataBytes := range []uint64{0, blocks * raid.BlockBytes} {
+			_, a, _ := twoClones(t, 0)
+			node, before, random := a.rig.node, liveBytes(), rand.New(rand.NewPCG(1, 2))
+			node.SetOriginCacheBytes(limit)
+			places := 3 * limit / (dataBytes + blocks*indexBytes)
+			for range 4 * places {
+				from := random.Uint64N(places) * blocks
+				f := wire.Fetch{From: from, To: from + blocks}
+				if node.origins.block(originID{}, from, false) == nil && !node.origins.join(0, originID{}, &f) {
+					node.origins.arrive(originID{}, &wire.Fetched{Fetch: f, Data: zeroPiece[:dataBytes]})
+				}
+			}
+			if used := liveBytes() - before; used > limit || used < limit/4 {
+				t.Errorf("replies of %d blocks and %d bytes use %d bytes of %d", blocks, dataBytes, used, limit)
+			}
+			runtime.KeepAlive(node)
+		}
+	}
 }
 
 func TestARewindOfTheParentEmptiesTheCache(t *testing.T) {
