@@ -148,8 +148,9 @@ func TestAdviceForAGroupsSnapshotsNamesTheGroup(t *testing.T) {
 	for _, h := range l.box(1).status().Capacity.Holders {
 		advice[h.Kind] = h.Do
 	}
-	if advice["manual"] != "clade group delete-snapshot vm@a" ||
-		!strings.Contains(advice["received_points"], "clade replication set --group vm --hourly") {
+	// The replica has one recovery point, which no retention would delete.
+	if do, listed := advice["received_points"]; advice["manual"] != "clade group delete-snapshot vm@a" ||
+		!listed || do != "" {
 		t.Errorf("the advice is %q", advice)
 	}
 }
