@@ -7,6 +7,7 @@ import (
 
 	"clade/cluster/core/report"
 	"clade/cluster/daemon/disks"
+	"clade/integration/wait"
 	"clade/membership"
 	"clade/raid"
 )
@@ -34,9 +35,12 @@ func growOntoKeepers(t *testing.T, planned bool) {
 	}
 	rest := func(off bool) {
 		t.Helper()
-		var epoch raid.Epoch
-		look(func(s *membership.State) { epoch = s.Volume(1).Data.Epoch })
-		propose(&membership.Handoff{Vol: 1, Epoch: epoch, Rest: off})
+		wait.NoError(t, func() error { // a takeover may begin another epoch before the command applies
+			c := &membership.Handoff{Vol: 1, Rest: off}
+			look(func(s *membership.State) { c.Epoch = s.Volume(1).Data.Epoch })
+			_, err := l.nodes[0].r.proposeCommand(l.within(patience), c)
+			return err
+		})
 	}
 	grow := func() { t.Helper(); propose(&membership.Grow{Vol: 1, SizeBytes: 16 << 20, Disks: raid.DiskSet{3, 4}}) }
 	has := func(mib uint64) func(*report.LocalStatus) bool {
