@@ -466,21 +466,22 @@ func TestAReadLacksOnlyItsBadBlocks(t *testing.T) {
 		harm  func(r readRig)
 		bad   []int
 		says  string
+		seq   raid.Seq
 	}{
 		"lost in the journal": {50, func(r readRig) {
 			r.group(blockRun{first: lastRegion + 1, count: 1, lost: true}, runOf(lastRegion+45, 1))
-		}, []int{1}, "block 769 is lost"},
+		}, []int{1}, "block 769 is lost", raid.ReadCorrupt},
 		"a bad sector in a region": {whole, func(r readRig) {
 			r.Latent(r.blockOffset(lastRegion+1), 1)
-		}, []int{1}, "block 769 cannot be read"},
+		}, []int{1}, "block 769 cannot be read", 0},
 		"corrupt, before a bad sector": {4, func(r readRig) {
 			r.Rot(r.blockOffset(lastRegion+1), 1)
 			r.Latent(r.blockOffset(lastRegion+2), 1)
-		}, []int{1, 2}, "block 769 has checksum"},
+		}, []int{1, 2}, "block 769 has checksum", 0},
 		"corrupt, but newer in the journal": {4, func(r readRig) {
 			r.Rot(r.blockOffset(lastRegion+1), 1)
 			r.group(runOf(lastRegion+1, 1))
-		}, nil, ""},
+		}, nil, "", 0},
 	} {
 		r := newReadRig(t, store.Config{})
 		c.harm(r)
@@ -488,7 +489,7 @@ func TestAReadLacksOnlyItsBadBlocks(t *testing.T) {
 		q.S = 9
 		rep := r.step(q)[0]
 		for i, block := range rep.Blocks {
-			if (block == nil) != slices.Contains(c.bad, i) || !strings.HasPrefix(rep.Err, c.says) || rep.Seq != 0 {
+			if (block == nil) != slices.Contains(c.bad, i) || !strings.HasPrefix(rep.Err, c.says) || rep.Seq != c.seq {
 				t.Fatalf("%s: block %d is missing: %t; the reply says %q", name, i, block == nil, rep.Err)
 			}
 		}
