@@ -222,8 +222,8 @@ func (o *overwriter) checkBlock(block uint64, data []byte) {
 const leafBlocks = 512
 
 // explains reports whether the lost seconds have changed what a block of the volume lacks. The
-// tree blocks above the leaves cover all of a simulated volume. If the write that was open at the cut
-// falls into a lost leaf, it has since made a new one, which marks the other blocks as lost.
+// tree blocks above the leaves cover all of a simulated volume. If the write that was open at the
+// cut falls into a lost leaf, it has since made a new one, which marks the other blocks as lost.
 func (o *overwriter) explains(block uint64, loss loss) bool {
 	if loss != mapLost && !o.survey().marked[block] {
 		return loss == dataLost && (o.wrote(block*sectorsEach) || o.inheritsLoss(block))

@@ -51,8 +51,8 @@ func (k *Keeper) ZeroUnused(token uint64, list *LostRows) {
 	})
 }
 
-// writeZeros adds an unused block to the change. If the map has a spare head or a spare of the table
-// there, the commit puts that back in its place.
+// writeZeros adds an unused block to the change. If the map has a spare head or a spare of the
+// table there, the commit puts that back in its place.
 func (m *Map) writeZeros(place uint64) {
 	switch {
 	case place == m.cfg.Home+1+spareTable && m.hasSpareTable() && m.head.tables > 0 && m.Snapshots.table != nil:

@@ -57,8 +57,8 @@ func (k *Keeper) loadTableBlock(i int) (b *block, ok bool) {
 	return b, ok
 }
 
-// dropSpareEntries is for a table that has grown into the place of the spare. If that write is lost,
-// the block repeats the snapshots of the first one.
+// dropSpareEntries is for a table that has grown into the place of the spare. If that write is
+// lost, the block repeats the snapshots of the first one.
 func dropSpareEntries(table []Snapshot) {
 	for i := spareTable * perTable; i < min(len(table), (spareTable+1)*perTable); i++ {
 		if slices.ContainsFunc(table[:perTable], func(s Snapshot) bool { return s.Gen == table[i].Gen }) {

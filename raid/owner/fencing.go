@@ -198,17 +198,23 @@ func (f *fencing) decide(v *raid.Volume, nowNs, waitNs int64, dead func(raid.Dis
 	if !v.CutoverDisks().SubsetOf(best.f) {
 		return nil, "the destination disk of a migration has lost data"
 	}
-	if absent := f.awaitedAfterBoot(v, best, asked.Minus(heard)); len(absent) > 0 && waited < bootWaitNs {
-		f.why = "its disks have just been opened, and it waits a few seconds for " + absent.Text()
-		return nil, ""
-	}
-	absent := asked.Minus(heard).Minus(v.GoneForGood)
-	if v.ParityFrom != 0 && len(absent) > 0 && waited < salvageWaitNs {
-		f.why = salvageWaitsText + " " + absent.Text()
+	if f.why = f.whyAwaits(v, best, asked.Minus(heard), waited); f.why != "" {
 		return nil, ""
 	}
 	f.choice = best
 	return best.command(), ""
+}
+
+// whyAwaits says why a takeover waits for absent disks although the others suffice, or returns "".
+func (f *fencing) whyAwaits(v *raid.Volume, best *choice, unheard raid.DiskSet, waited int64) string {
+	if absent := f.awaitedAfterBoot(v, best, unheard); len(absent) > 0 && waited < bootWaitNs {
+		return "its disks have just been opened, and it waits a few seconds for " + absent.Text()
+	}
+	absent := unheard.Minus(v.GoneForGood)
+	if v.ParityFrom != 0 && len(absent) > 0 && waited < salvageWaitNs {
+		return salvageWaitsText + " " + absent.Text()
+	}
+	return ""
 }
 
 // awaitsCurrentDisks reports whether disks went back in time, and no other node could reach more of

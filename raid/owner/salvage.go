@@ -25,8 +25,8 @@ const (
 
 	salvageWindow  = 8 // regions that are read simultaneously
 	salvageRetryNs = 100 * ms
-	// salvageWaitNs is how long a salvage waits for a disk that goes away, as in a reboot. Until the
-	// parity is recomputed, that disk has the only copy of its data blocks.
+	// salvageWaitNs is how long a salvage waits for a disk that goes away, as in a reboot. Until
+	// the parity is recomputed, that disk has the only copy of its data blocks.
 	salvageWaitNs = 300 * second
 )
 
