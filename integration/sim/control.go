@@ -290,11 +290,25 @@ func (c *controlHistory) refused(h *history, v *volumeHistory, since, at int64, 
 func (c *controlHistory) excludedAt(d *dataCopy, at int64) bool {
 	c.masked(d.initMAC, d.at, at, d.command)
 	if c.reserved {
-		mac := d.initMAC
-		c.data = append(c.data, register.Op{Start: d.at, End: at, Pre: func(s uint64) bool { return c.admits(s, mac) },
-			Label: fmt.Sprintf("command %02x of %x executed", d.command, mac[5])})
+		c.executed(d, at)
 	}
 	return c.closedFor(d) < at
+}
+
+// executed notes that the reservation must have admitted a copy's initiator before its answer. Of
+// the copies that are answered simultaneously, the last to arrive demands the most, and stands for
+// all. A throttled host may have more of them than the checker can hold open.
+func (c *controlHistory) executed(d *dataCopy, at int64) {
+	mac := d.initMAC
+	op := register.Op{Start: d.at, End: at, Pre: func(s uint64) bool { return c.admits(s, mac) },
+		Label: fmt.Sprintf("command %02x of %x executed", d.command, mac)}
+	for i := len(c.data) - 1; i >= 0 && c.data[i].End == at; i-- {
+		if c.data[i].Label == op.Label {
+			c.data[i].Start = max(c.data[i].Start, op.Start)
+			return
+		}
+	}
+	c.data = append(c.data, op)
 }
 
 // closedFor returns the time of the first answer to a reservation that excludes a copy's initiator, after which the copy can no longer take effect;
