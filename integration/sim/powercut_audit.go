@@ -130,7 +130,7 @@ func (o *overwriter) rewrite() {
 	for _, e := range o.writes[max(0, len(o.writes)-blocks):] {
 		op := o.s.writeOf(e.lba-e.lba%sectorsEach, sectorsEach)
 		o.run(op)
-		if op.Err != nil && o.survey().live[op.LBA/sectorsEach] != mapLost {
+		if op.Err != nil && !o.survey().headLost {
 			o.w.fail("slot %d: after the power cut, sector %d cannot be written: %v", o.s.vol.slot, op.LBA, op.Err)
 		}
 		written = slices.DeleteFunc(written, func(x *initiator.Op) bool { return x.LBA == op.LBA })

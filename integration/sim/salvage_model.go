@@ -41,6 +41,7 @@ type survey struct {
 	live      map[uint64]loss
 	marked    map[uint64]bool // of live: see foundTree
 	snapshots map[[16]byte]*foundTree
+	headLost  bool // so nothing can be read or written
 	tableLost bool // the list of snapshots is unreadable
 	damaged   bool // some lost block is in use, or may be
 }
@@ -135,7 +136,7 @@ func (f *foundMap) survey(h *volumeHistory) *survey {
 	if pool == nil || f.image[pool.Home] == nil {
 		for block := range f.mv.SizeBytes() / raid.BlockBytes {
 			if pool != nil {
-				out.live[block], out.tableLost = mapLost, true
+				out.live[block], out.tableLost, out.headLost = mapLost, true, true
 			} else if f.image[block] == nil {
 				out.live[block] = dataLost
 			}
