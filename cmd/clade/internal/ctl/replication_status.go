@@ -134,6 +134,9 @@ func lagText(x *api.Replication) string {
 	if x.Empty {
 		return "no data"
 	}
+	if x.State == api.ReplicationStalled && x.LagSeconds == 0 { // neither the owner nor the peer has reported
+		return "unknown"
+	}
 	return report.SecondsText(x.LagSeconds)
 }
 
