@@ -222,10 +222,9 @@ func (o *overwriter) checkBlock(block uint64, data []byte) {
 const leafBlocks = 512
 
 // explains reports whether the lost seconds have changed what a block of the volume lacks. The
-// tree blocks above the leaves cover all of a simulated volume. If the write that was open at the
-// cut falls into a lost leaf, it has since made a new one, which marks the other blocks as lost.
+// tree blocks above the leaves cover all of a simulated volume.
 func (o *overwriter) explains(block uint64, loss loss) bool {
-	if loss != mapLost && !o.survey().marked[block] {
+	if loss != mapLost && !o.leafWasLost(block) {
 		return loss == dataLost && (o.wrote(block*sectorsEach) || o.inheritsLoss(block))
 	}
 	wroteInLeaf := slices.ContainsFunc(o.writes, func(e *ledgerEntry) bool {
@@ -233,6 +232,18 @@ func (o *overwriter) explains(block uint64, loss loss) bool {
 		return first/leafBlocks <= block/leafBlocks && block/leafBlocks <= last/leafBlocks
 	})
 	return wroteInLeaf || o.relinked || len(o.survey().live) >= len(o.before)/raid.BlockBytes
+}
+
+// leafWasLost reports whether a block's leaf marks all blocks as lost that the overwriter has not
+// written. The write that was open at the cut makes such a leaf if the previous one was lost.
+func (o *overwriter) leafWasLost(block uint64) bool {
+	first, marked := block-block%leafBlocks, o.survey().marked
+	for b := first; b < min(first+leafBlocks, uint64(len(o.before))/raid.BlockBytes); b++ {
+		if !marked[b] && !o.wrote(b*sectorsEach) {
+			return false
+		}
+	}
+	return marked[block]
 }
 
 // inheritsLoss reports whether the volume is a clone whose origin lacks a block. The parent's
