@@ -69,7 +69,6 @@ func (m *Map) commit(o *op) {
 	c := &m.change
 	m.head.changes++
 	m.Snapshots.expireForgotten()
-	m.Clone.noteSettled()
 	m.Snapshots.Sweep.mirror()
 	m.alloc.counter.updateHints()
 	m.head.parts = max(m.head.parts, uint32(m.space.usable()))

@@ -59,6 +59,8 @@ type Clone struct {
 	fetches fetchTable
 	windows []window // the parent's latest answers about allocated ranges, oldest first
 	flatten flattening
+
+	triedSettling bool
 }
 
 // source is where the data of a logical block comes from. The zero value means zeros.
@@ -95,11 +97,19 @@ func (c *Clone) unlink(leaf *block, l uint64) {
 // SetPinned updates Origin.Pinned.
 func (c *Clone) SetPinned(pinned bool) { c.m.cfg.Origin.Pinned = pinned }
 
-// noteSettled is called before each change.
-func (c *Clone) noteSettled() {
-	if h, cfg := &c.m.head.clone, &c.m.cfg; cfg.Seals && h.blocks > 0 && !h.dependent() && !cfg.Origin.Pinned {
-		h.settled = true
+// storeSettled stores that the cluster has accepted the flatten. An owner tries that only once,
+// because the head may be unwritable.
+func (c *Clone) storeSettled() {
+	m, h := c.m, &c.m.head.clone
+	accepted := m.cfg.Seals && h.blocks > 0 && !h.dependent() && !m.cfg.Origin.Pinned
+	if !accepted || h.settled || c.triedSettling || !m.known || !m.admits || m.readOnly() || !m.ready() {
+		return
 	}
+	m.change.begin()
+	h.settled, c.triedSettling = true, true
+	o := m.ops.take(Write)
+	o.then = func(raid.DoneKind, [][]byte) {}
+	m.commit(o)
 }
 
 // abandonFlatten makes the clone inherit from its parent again, and leaks the copies.

@@ -235,8 +235,13 @@ func (m *Map) mendNext() bool {
 				older, ok := m.predecessor(item)
 				return ok && m.replaceEntry(item, older)
 			}
-			if b == nil && m.replacesUnreadable(item) {
-				return m.replaceEntry(item, lostEntry(item.e))
+			if b == nil && m.replacesUnreadable() {
+				if item.depth == 0 || !m.space.stuck[item.above] {
+					return m.replaceEntry(item, lostEntry(item.e))
+				}
+				if live && !item.base {
+					m.torn = append(m.torn, item.treePosition)
+				}
 			}
 		}
 		if !m.markAllocated(place) {
@@ -358,10 +363,9 @@ func (m *Map) belongs(b *block, x treePosition) bool {
 // lost, so that hosts can write below it (MEND_LEAF), also in a base tree (MEND_BASE). Earlier
 // releases would take such an entry for zeros. A copy keeps the block, whose lost row is what makes
 // a replica ask for the data again.
-func (m *Map) replacesUnreadable(item *mendItem) bool {
+func (m *Map) replacesUnreadable() bool {
 	isCopy := m.head.link.closed() || m.head.copying.Unfinished()
-	writable := item.depth == 0 || !m.space.stuck[item.above]
-	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && writable && !isCopy
+	return m.salvaged() && (m.cfg.Seals || m.head.mend.sealedFrom != 0) && !isCopy
 }
 
 // replaceEntry stores another entry, which the next visit examines. It returns false if the block
@@ -374,9 +378,11 @@ func (m *Map) replaceEntry(item *mendItem, e entry) bool {
 		if !ok {
 			return false
 		}
-		if above == nil { // it was readable a moment ago
-			e = lostEntry(e)
-			break
+		// That block was readable a moment ago, and may be so again. It must not keep this entry,
+		// so the walk starts again (MEND_AGAIN).
+		if above == nil {
+			k.mender.started = false
+			return false
 		}
 		m.store(above, m.shape.index(item.depth-1, item.l), e)
 	case item.base:

@@ -182,6 +182,53 @@ var mendStories = map[string]func(t testing.TB) string{
 		}
 		return why
 	},
+	// A leaf is torn, and the row of its parent cannot be written while the mend runs.
+	"MEND_COPIES": func(t testing.TB) (why string) {
+		for _, snapshot := range []bool{false, true} {
+			s := newStraight(t, sealedThin())
+			s.mustWrite(0, filled(1))
+			s.mustWrite(leafBlocks, filled(2))
+			if snapshot {
+				s.create("a")
+			}
+			path := s.pathTo(leafBlocks)
+			s.owner.lost = map[uint64]bool{path[levelsMax-1]: true}
+			s.owner.bad = map[uint64]bool{path[levelsMax-2]: true}
+			s.salvage(nil)
+			why += s.holds(0, 0, 1) + s.counts(leafBlocks-2)
+			if s.write(leafBlocks*perBlock, filled(3)) != raid.DoneWrite {
+				return "a lost block cannot be written"
+			}
+			why += s.holds(0, leafBlocks, 3) + s.holds(0, 0, 1) + s.counts(leafBlocks-3)
+		}
+		return why
+	},
+	// A leaf was never stored. Its parent leaves the cache during the mend, and one read of it fails.
+	"MEND_AGAIN": func(t testing.TB) string {
+		s := newStraight(t, sealedThin())
+		s.mustWrite(0, filled(1))
+		s.create("a")
+		s.mustWrite(1, filled(2))
+		path, reads := s.pathTo(0), 0
+		parent, leaf := path[levelsMax-2], path[levelsMax-1]
+		s.salvage(map[uint64][]byte{leaf: filled(0)})
+		s.onTurn = func(fx *Effects) {
+			s.owner.lost = nil
+			for _, r := range fx.Requests {
+				if place := r.IO.Offset / raid.BlockBytes; r.Kind == Read && place == leaf && reads == 1 {
+					s.m.cache.evict(parent)
+				} else if r.Kind == Read && place == parent {
+					reads++
+					s.owner.lost = map[uint64]bool{parent: reads == 2}
+				}
+			}
+		}
+		s.contents(0, 0)
+		if s.restart(); reads < 2 {
+			return "the parent was not read again"
+		}
+		return s.holds(0, 0, 1)
+	},
 	// The lost leaf was a copy of that of b, which has been freed since. That of a is outdated.
 	"MEND_FORGOTTEN": func(t testing.TB) string {
 		c := sealedThin()
@@ -301,7 +348,7 @@ var mendStories = map[string]func(t testing.TB) string{
 		c.m.cfg.Origin.Pinned, c.m.cfg.Seals = true, true
 		c.flatten()
 		c.m.Clone.SetPinned(false)
-		c.mustWrite(1, filled(2))
+		c.settle()
 		c.m.Clone.SetPinned(true)
 		c.data[0] = 0xEE
 		c.salvage(nil)

@@ -270,6 +270,8 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 		m.Clone.expire()
 	}
 	m.mend()
+	m.replaceTorn()
+	m.Clone.storeSettled()
 	m.pump()
 	m.sendCombined() // a move must know which blocks have been overwritten
 	m.Snapshots.work()

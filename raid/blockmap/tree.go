@@ -131,10 +131,15 @@ func (m *Map) says(p *path) uint64 {
 // set changes the entry of l in the live tree or the base tree. Map blocks on the path that are
 // shared with a snapshot are copied to new blocks, in generation gen.
 func (m *Map) set(root *entry, gen uint32, l uint64, e entry) {
+	m.setAt(root, gen, l, m.shape.levels, e)
+}
+
+// setAt is like set for the entry at a depth below the root.
+func (m *Map) setAt(root *entry, gen uint32, l uint64, depth int, e entry) {
 	ptr := *root
 	above := (*block)(nil)
 	slot := uint64(0)
-	for d := range m.shape.levels {
+	for d := range depth {
 		place, _ := ptr.place()
 		if !m.ownsMap(ptr, d, l) {
 			ptr = m.copyTreeBlock(ptr, gen, d, l)
