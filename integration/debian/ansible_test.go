@@ -165,12 +165,17 @@ func (c *controller) installByHand(deb string) {
 	}
 }
 
+// setJoinSecret does what the guide asks for a cluster that was created by hand.
+func (c *controller) setJoinSecret() {
+	c.nodes[1].put(filepath.Join(c.dir, "join.secret"), "/root/join.secret")
+	c.nodes[1].run("cd /root; " + c.page.Script("node invite"))
+}
+
 func TestAnsibleUpgradesUnderLoad(t *testing.T) {
 	c := newController(t)
 	c.installByHand(previousDeb(t))
 	defer c.load()()
-	c.nodes[1].put(filepath.Join(c.dir, "join.secret"), "/root/join.secret")
-	c.nodes[1].run("cd /root; " + c.page.Script("node invite"))
+	c.setJoinSecret()
 	c.play("ansible-playbook", 3)
 	c.nodes[0].run("clade upgrade status | grep 'All nodes run the new release'")
 	c.play("clade_finish_upgrade", 1)
@@ -196,6 +201,7 @@ func TestAnsibleInTheSecondYear(t *testing.T) {
 	source, err := upgrade.NewestSource()
 	must(t, err)
 	c.installByHand(releasedDeb(t, source))
+	c.setJoinSecret()
 	verify := c.load()
 	verify()
 
