@@ -226,13 +226,19 @@ type Handoff struct {
 	Target raid.NodeID   `json:"target"`
 	Auto   bool          `json:"auto,omitempty"` // proposed by the leader itself; a handoff by an operator is not undone to spread volumes
 	Rest   bool          `json:"rest,omitempty"` // switch the volume off: see resting. Another Handoff, to 0, ends that
+
+	// Temporary records the present owner in Volume.Home, until a Handoff without it.
+	Temporary bool `json:"temporary,omitempty"`
 }
 
 // CommandType returns the tag on the wire.
 func (*Handoff) CommandType() string { return "handoff" }
 
 func (c *Handoff) needs() Capability {
-	if c.Rest {
+	switch {
+	case c.Temporary:
+		return CapTemporaryOwner
+	case c.Rest:
 		return CapSiteOff
 	}
 	return capBase
@@ -260,9 +266,11 @@ func (c *Handoff) apply(s *State, h Header) Result {
 		}
 	}
 	w := *v
-	w.Handoff, w.Placed = c.Target, c.Target
+	w.Handoff, w.ownerChoice = c.Target, ownerChoice{Placed: c.Target}
 	if c.Auto {
 		w.Placed = 0
+	} else if c.Temporary && s.Has(CapTemporaryOwner) {
+		w.Home = v.BalancedAs()
 	}
 	s.putVolume(&w)
 	return Result{Volume: c.Vol, Node: c.Target}

@@ -149,6 +149,7 @@ const (
 	CapOriginSalvages Capability = 17 // Origin.Salvages
 	CapSalvageKeeps   Capability = 17 // a salvage leaves a flattened clone independent
 	CapErasure        Capability = 17 // nodes report whether they have erased a removed disk's keys
+	CapTemporaryOwner Capability = 17 // Handoff.Temporary, Volume.Home
 )
 
 // At reports whether a cluster at the given feature level has the capability.

@@ -135,7 +135,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 		found.Lost = len(out.Recoveries.Ancestors) - len(s.Recoveries.Ancestors) - 1
 		w.Data = v.Data.Refound(found)
 		w.skipGrowths(v.Data, found)
-		w.Handoff, w.Placed = 0, 0
+		w.Handoff, w.ownerChoice = 0, ownerChoice{}
 		w.GrownFromBytes = 0 // hosts may know the new size, if its activation came after the backup
 		w.Trash = v.Trash.restarted()
 		w.sumUp()

@@ -165,9 +165,9 @@ type Volume struct {
 	// apart. Feature level 9.
 	Separating bool `json:"parting,omitempty"`
 	Strictness
-	Handoff   raid.NodeID `json:"handoff"`          // the owner should release the volume to this node; 0: none
-	Placed    raid.NodeID `json:"placed,omitempty"` // an operator's choice of owner, kept while it serves; 0: any
-	CreatedMs int64       `json:"created_ms"`       // Unix time by the proposer's clock; for people
+	Handoff raid.NodeID `json:"handoff"` // the owner should release the volume to this node; 0: none
+	ownerChoice
+	CreatedMs int64       `json:"created_ms"` // Unix time by the proposer's clock; for people
 	Control   aoe.Control `json:"control"`
 	// GivenUp lists disks that were replaced while the volume needed them: their data are lost.
 	GivenUp raid.DiskSet `json:"given_up,omitempty"`
@@ -194,6 +194,22 @@ type Volume struct {
 	Deletion
 
 	known *extentTotals // of Data.Extents
+}
+
+// ownerChoice exempts a volume from the balancing of owners.
+type ownerChoice struct {
+	Placed raid.NodeID `json:"placed,omitempty"` // an operator's choice of owner, kept while it serves; 0: any
+	// Home is the owner before a temporary handoff to Placed, or 0. Feature level 17.
+	Home raid.NodeID `json:"home,omitempty"`
+}
+
+// BalancedAs returns the node for which the volume counts when owners are balanced. A temporary
+// handoff changes no count, so that it displaces no volume that hosts are using.
+func (v *Volume) BalancedAs() raid.NodeID {
+	if v.Home != 0 && v.Placed == v.Data.Owner {
+		return v.Home
+	}
+	return v.Data.Owner
 }
 
 // moveSetbacks records what has gone wrong with a volume's migration.

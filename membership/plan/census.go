@@ -14,7 +14,7 @@ type census struct {
 	applied uint64
 
 	owned    map[raid.NodeID]int  // volumes by live owner
-	served   map[raid.NodeID]int  // those of them that are active
+	served   map[raid.NodeID]int  // those that are active, by Volume.BalancedAs
 	onSAN    map[raid.NodeID]int  // those of the owned volumes that need the SAN
 	overNVMe []*membership.Volume // the volumes with NVMe attachments
 	// unsettled lists the volumes that lack an owner, are not active yet, or are being handed off.
@@ -42,7 +42,7 @@ func (p *Planner) takeCensus(s *membership.State, nowNs int64) {
 			c.overNVMe = append(c.overNVMe, v)
 		}
 		if lives && v.Data.Active {
-			c.served[v.Data.Owner]++
+			c.served[v.BalancedAs()]++
 			delete(p.tries, v.ID())
 		}
 		if !v.Resting() && (!lives || !v.Data.Active || v.Handoff != 0) {

@@ -3,6 +3,7 @@ package plan_test
 import (
 	"crypto/sha256"
 	"fmt"
+	"strings"
 	"testing"
 
 	"clade/membership"
@@ -31,7 +32,8 @@ func TestPlansAreUnchanged(t *testing.T) {
 			}
 			nowNs := int64(s.Applied) * 10e9
 			for _, d := range planner.Plan(s, &plan.Health{}, &consensus.View{}, nowNs) {
-				fmt.Fprintf(sum, "%+v\n", d.Propose)
+				text := fmt.Sprintf("%+v", d.Propose)
+				fmt.Fprintln(sum, strings.Replace(text, " Temporary:false", "", 1)) // a later field
 			}
 			for _, v := range s.Volumes {
 				part, err := v.NextPoolPart(s, s.Working(), 1000)

@@ -129,6 +129,12 @@ func TestWhichVolumeIsHandedOffForBalance(t *testing.T) {
 	replaced := volumeIs(1, func(v *Volume) { v.Data.Members[2] = raid.Member{Disk: 3} })
 	resynced := ownerDoes(1, raid.VolumeCommand{Kind: raid.CmdInSync, Disk: 3})
 	another := stored(2, 64, 1, 2, 3)
+	handsOff := func(temporary bool) change {
+		return func(w *world) {
+			applies(&Handoff{Vol: 1, Epoch: w.State.Volume(1).Data.Epoch, Target: 1, Temporary: temporary})(w)
+			released(1)(w)
+		}
+	}
 	scenarios{
 		"the leader is new":            after(func(w *world) { w.h.LeadNs = w.now }).expect(""),
 		"n2 is drained":                after(drains(2)).expect("handoff v1 n3"),
@@ -151,6 +157,9 @@ func TestWhichVolumeIsHandedOffForBalance(t *testing.T) {
 			expect("handoff v2 n2"),
 		"a drain's wave does not delay it": after(another, owns(3, 3), drains(3), decides("handoff v3 n2"),
 			applies(&SetDraining{Node: 3})).expect("handoff v1 n2"),
+		"the first is there temporarily": after(atLevel(CapTemporaryOwner), owns(2, 1), handsOff(true), owns(1, 1)).
+			expect(""),
+		"an operator has put it there":  after(owns(2, 1), handsOff(false), owns(1, 1)).expect("handoff v2 n2"),
 		"the last wave may still apply": after(decides("handoff v1 n2"), waits(1e9)).expect(""),
 		"the last wave has applied": after(decides("handoff v1 n2"), owns(2, 1), another).
 			expect("handoff v2 n3"),
