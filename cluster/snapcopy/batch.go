@@ -32,7 +32,12 @@ func (r *Runner) Batch(ctx context.Context, vol raid.VolumeID, q *wire.TransferR
 			x.need = min(x.need, raid.BlockBytes) // it has passed the check, and holds some of its space
 		}
 		had, err := x.begin(ctx)
+		if err == nil && !had {
+			r.ownHere(ctx, vol, q.NeedBytes)
+		}
 		return &wire.TransferReply{Has: had, Gen: x.gen}, err
+	case wire.StepEnd:
+		defer r.handBack(ctx, vol)
 	}
 	return r.step(ctx, vol, &wire.TransferRequest{Step: q.Step, Stream: q.Stream, Clone: q.Clone, Gen: q.Gen})
 }

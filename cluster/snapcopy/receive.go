@@ -66,6 +66,10 @@ func (r *Runner) Receive(ctx context.Context, vol raid.VolumeID, stream io.Reade
 	if had, err := x.begin(ctx); had || err != nil {
 		return x.result(had), err
 	}
+	if x.header.Base == [16]byte{} { // an increment is usually small
+		r.ownHere(ctx, vol, x.header.Size-x.header.From)
+		defer r.handBack(ctx, vol)
+	}
 	err = x.fill(ctx, func(ctx context.Context, to *pipeline) error {
 		if err := x.stream(in)(ctx, to); err != nil {
 			return err
@@ -81,7 +85,7 @@ func (x *receiver) adopt(ctx context.Context, p transfer.Properties) error {
 	if !p.Strict || x.header.Base != [16]byte{} {
 		return nil
 	}
-	err := x.propose(ctx, &membership.SetStrict{Vol: x.vol, On: true})
+	err := x.runner.propose(ctx, &membership.SetStrict{Vol: x.vol, On: true})
 	if refusal.CodeOf(err) == refusal.NeedsUpgrade {
 		x.strictSkipped = true
 		return nil
@@ -144,16 +148,16 @@ func (x *receiver) begin(ctx context.Context) (had bool, err error) {
 	}
 }
 
-func (x *receiver) propose(ctx context.Context, c membership.Body) error {
+func (r *Runner) propose(ctx context.Context, c membership.Body) error {
 	body, err := json.Marshal(c)
 	if err == nil {
-		_, err = x.runner.Ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
+		_, err = r.Ask(ctx, wire.AdminRequest{Kind: "propose", Type: c.CommandType(), Body: body})
 	}
 	return err
 }
 
 func (x *receiver) grow(ctx context.Context) error {
-	if err := x.propose(ctx, &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}); err != nil {
+	if err := x.runner.propose(ctx, &membership.Grow{Vol: x.vol, SizeBytes: x.header.Size}); err != nil {
 		return fmt.Errorf("the volume has to grow to the snapshot's %d bytes: %w", x.header.Size, err)
 	}
 	return nil

@@ -42,7 +42,6 @@ type Recorder func(what string, err error)
 // fails, the supervisor of the volume's owner resumes the copy.
 type Supervisor struct {
 	*Runner
-	node Node
 	life context.Context // ends when the node stops
 	jobs sync.WaitGroup
 
@@ -78,7 +77,8 @@ func (j *copyJob) running() bool {
 
 // NewSupervisor returns a Supervisor whose copies end with life.
 func NewSupervisor(life context.Context, r *Runner, node Node) *Supervisor {
-	return &Supervisor{Runner: r, node: node, life: life, copies: map[raid.VolumeID]*copyState{}}
+	r.node = node
+	return &Supervisor{Runner: r, life: life, copies: map[raid.VolumeID]*copyState{}}
 }
 
 // state must be called with the lock held.

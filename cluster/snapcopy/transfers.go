@@ -6,6 +6,7 @@
 //
 // Start with transfers.go, then send.go, receive.go and copy.go.
 // supervisor.go runs full copies, and resumes them after the copying node has failed.
+// handoff.go makes the node that receives a large stream the volume's owner for that time.
 package snapcopy
 
 import (
@@ -40,6 +41,7 @@ type Runner struct {
 	command func(context.Context, wire.AdminRequest) (wire.AdminReply, error)
 	steps   *semaphore.Weighted
 	windows windows
+	node    Node // zero unless a Supervisor has the Runner
 }
 
 // New returns a Runner that puts its requests to the cluster by command, which is like daemon.Runtime.Command.
@@ -184,8 +186,11 @@ func (p *pipeline) add(ctx context.Context, s wire.Span, data []byte) error {
 		x := p.open
 		n := min(s.Bytes, wire.PieceBytesMax-x.bytes)
 		x.Spans, x.bytes = append(x.Spans, wire.Span{Offset: s.Offset, Bytes: n, Zeros: s.Zeros}), x.bytes+n
-		if data != nil && p.sharesData && n == wire.PieceBytesMax {
+		if data != nil && n == wire.PieceBytesMax {
 			x.Data, data = data[:n:n], data[n:]
+			if !p.sharesData {
+				x.Data = slices.Clone(x.Data) // unlike Grow, it does not clear the memory first
+			}
 		} else if data != nil {
 			x.Data = slices.Grow(x.Data, int(wire.PieceBytesMax-x.bytes+n)) // once for the whole piece
 			x.Data, data = append(x.Data, data[:n]...), data[n:]

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"clade/integration/need"
+	"clade/raid"
 )
 
 func TestImport(t *testing.T) {
@@ -53,5 +54,31 @@ func TestImport(t *testing.T) {
 			t.Errorf("import %s: exit %d: %s", args, code, said)
 		}
 		n.fails(nil, "volume show bad", 4, "no volume")
+	}
+}
+
+func TestTheImportingNodeOwnsALargeVolumeTemporarily(t *testing.T) {
+	t.Parallel()
+	s, image := threeNodes(t), []byte("data")
+	path := s.work + "/disk.img"
+	s.check(os.WriteFile(path, image, 0o600))
+	s.check(os.Truncate(path, 256<<20))
+	s.expect("n1", "volume create first --thin --size 1MiB")
+	owner := func(id raid.VolumeID) string {
+		state, err := s.nodes["n1"].State(t.Context())
+		s.check(err)
+		if v := state.Volume(id); v.Placed == 0 && v.Home == 0 && v.Data.Active {
+			return state.NodeName(v.Data.Owner)
+		}
+		return "none"
+	}
+	busy := owner(1)
+	s.expect(busy, "volume import "+path)
+	s.await("n1", "events", "was handed off from "+busy)
+	if events := s.expect("n1", "events"); strings.Count(events, "was handed off") != 2 {
+		t.Errorf("the events are:\n%s", events)
+	}
+	if got := owner(2); got == busy || got == "none" || owner(1) != busy {
+		t.Errorf("the owners are %s and %s, after an import through %s", owner(1), got, busy)
 	}
 }

@@ -33,7 +33,7 @@ type fakeNode struct {
 func newFakeNode() *fakeNode {
 	return &fakeNode{
 		state:  &membership.State{},
-		copies: snapcopy.NewSupervisor(context.Background(), nil, snapcopy.Node{}),
+		copies: snapcopy.NewSupervisor(context.Background(), snapcopy.New(nil), snapcopy.Node{}),
 		status: Status{Cluster: report.Status{Leader: 1,
 			Volumes: []report.VolumeStatus{{ID: 1, Name: "db", Address: "e7.1", Thin: true}}}},
 		snapshots: wire.SnapshotReply{Snapshots: []wire.Snapshot{{Name: "monday", ID: "ab"}}},
