@@ -48,6 +48,8 @@ type Host struct {
 
 	// Patience is how long a starting guest waits for the cluster, which may still be booting.
 	Patience time.Duration
+
+	queued time.Duration // spent waiting for turns
 }
 
 // Temporary reports whether repeating an operation may succeed.
@@ -125,7 +127,10 @@ func (h *Host) Acquire(ctx context.Context, self string, v *api.Volume, want Wan
 		if err := h.save(ctx, c); err != nil {
 			return err
 		}
-		if c.Device, err = h.Devices.Connect(ctx, a, want.ReadOnly); err != nil {
+		if err := h.InTurn(ctx, func() (err error) {
+			c.Device, err = h.Devices.Connect(ctx, a, want.ReadOnly)
+			return err
+		}); err != nil {
 			return err
 		}
 		c.Attached = true

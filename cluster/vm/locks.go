@@ -17,17 +17,28 @@ import (
 )
 
 const (
-	// startsPerCore limits how many guests start simultaneously. With dozens on each core, their
+	// loginsPerCore limits how many devices connect simultaneously. With dozens on each core, their
 	// logins time out, and repeating those adds to the load.
-	startsPerCore = 2
-	// turnMax is when a start that waits for the cluster or for a volume lets the next one begin.
+	loginsPerCore = 2
+	// turnMax is when a login that waits for its volume lets the next one begin.
 	turnMax = 10 * time.Second
 )
 
-// Start waits for a turn among the guests that are starting on this host. It then repeats acquire
-// while its error is temporary, for at most Patience.
-func (h *Host) Start(ctx context.Context, acquire func() error) error {
-	turns := make([]string, startsPerCore*runtime.NumCPU())
+// Start repeats acquire while its error is temporary, for at most Patience. The time that it waits
+// for other guests does not count.
+func (h *Host) Start(ctx context.Context, acquire func() error) (err error) {
+	began, queued := time.Now(), h.queued
+	poll.Until(ctx, poll.Forever, func() bool {
+		err = acquire()
+		return !Temporary(err) || time.Since(began)-(h.queued-queued) >= h.Patience
+	})
+	return err
+}
+
+// InTurn calls connect when few other devices are connecting on this host. Requests to the admin
+// API need no turn: simultaneous attaches share their Raft writes and metadata backups.
+func (h *Host) InTurn(ctx context.Context, connect func() error) error {
+	turns, began := make([]string, loginsPerCore*runtime.NumCPU()), time.Now()
 	for i := range turns {
 		turns[i] = fmt.Sprint("turn ", i)
 	}
@@ -35,9 +46,10 @@ func (h *Host) Start(ctx context.Context, acquire func() error) error {
 	if err != nil {
 		return err
 	}
+	h.queued += time.Since(began)
 	defer unlock()
 	defer time.AfterFunc(turnMax, unlock).Stop()
-	return Retry(ctx, h.Patience, acquire)
+	return connect()
 }
 
 // withVolume locks one volume only, so that a stuck disconnect delays no other guest.

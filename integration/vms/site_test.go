@@ -40,7 +40,7 @@ import (
 type site struct {
 	*client.Client
 
-	t           *testing.T
+	t           testing.TB
 	dir         string
 	cluster     *inprocess.Cluster
 	nodes       []*daemon.Runtime
@@ -50,7 +50,7 @@ type site struct {
 
 func newSite(t *testing.T) *site { return newSiteOf(t, "lab", 1, 1<<30) }
 
-func newSiteOf(t *testing.T, name string, nodes int, diskBytes uint64) *site {
+func newSiteOf(t testing.TB, name string, nodes int, diskBytes uint64) *site {
 	s := &site{t: t, dir: need.ShortDir(t, "vms-"), cluster: inprocess.New(name, 9000)}
 	s.cluster.Ports, s.cluster.SectorCount = nil, 0
 	t.Cleanup(s.cluster.Stop)
@@ -101,7 +101,7 @@ func (s *site) volume(name string) *api.Volume {
 // host is a machine whose devices are connections in user space. Like Linux, it gives a new device
 // the lowest free number. An empty file stands for each device.
 type host struct {
-	t    *testing.T
+	t    testing.TB
 	site *site
 	name string
 	root string

@@ -20,9 +20,12 @@ import (
 	"clade/integration/wait"
 )
 
-func TestStartsTakeTurnsButAStuckOneBlocksNone(t *testing.T) {
+func TestLoginsTakeTurnsButAStuckOneBlocksNone(t *testing.T) {
 	t.Parallel()
-	h := vm.Host{Root: t.TempDir()}
+	root := t.TempDir()
+	inTurn := func(ctx context.Context, connect func() error) error {
+		return (&vm.Host{Root: root}).InTurn(ctx, connect)
+	}
 	guests := 2*runtime.NumCPU() + 1
 	var all errgroup.Group
 	var begun sync.WaitGroup
@@ -30,13 +33,13 @@ func TestStartsTakeTurnsButAStuckOneBlocksNone(t *testing.T) {
 	begun.Add(guests)
 	stuck := func() error { running.Add(1); begun.Done(); begun.Wait(); return nil }
 	for range guests - 1 {
-		all.Go(func() error { return h.Start(t.Context(), stuck) })
+		all.Go(func() error { return inTurn(t.Context(), stuck) })
 	}
 	wait.Until(t, "all turns are taken", func() bool { return int(running.Load()) == guests-1 })
 	impatient, cancel := context.WithCancel(t.Context())
 	cancel()
-	expectError(t, h.Start(impatient, func() error { return nil }), "another process")
-	check(t, errors.Join(h.Start(t.Context(), stuck), all.Wait()))
+	expectError(t, inTurn(impatient, func() error { return nil }), "another process")
+	check(t, errors.Join(inTurn(t.Context(), stuck), all.Wait()))
 }
 
 func TestGuestsOnFullDisks(t *testing.T) {
