@@ -249,6 +249,9 @@ func (c *Handoff) apply(s *State, h Header) Result {
 	if err != nil {
 		return Result{Err: err}
 	}
+	if (c.Auto || c.Temporary) && v.Resting() && s.Has(CapTemporaryOwner) { // only an operator switches it on
+		return void("volume %q is switched off: %w", v.Name, ErrInUse)
+	}
 	if c.Rest || v.Resting() && c.Target == 0 {
 		return s.rest(v, c.Rest)
 	}

@@ -91,6 +91,17 @@ func TestASiteIsOffWhenAllOfItsVolumesAre(t *testing.T) {
 	expect(t, "afterwards", m.s.SiteOff(), true)
 }
 
+// These handoffs were proposed just before the site was switched off, in the same epoch.
+func TestOnlyAnOperatorSwitchesAVolumeOnAgain(t *testing.T) {
+	m := served(t).upgraded().all(&Handoff{Vol: 1, Epoch: 1, Rest: true})
+	for _, c := range []Handoff{{Target: 2, Temporary: true}, {Target: 2, Auto: true}, {Auto: true}} {
+		c.Vol, c.Epoch = 1, 1
+		m.rejects(&c, ErrInUse)
+	}
+	m.all(&Handoff{Vol: 1, Epoch: 1})
+	expect(t, "after site on", m.s.SiteOff(), false)
+}
+
 func TestChangedSpanFindsEveryReplacedVolume(t *testing.T) {
 	before := make([]*Volume, 200)
 	for i := range before {
