@@ -121,6 +121,7 @@ func NewNode(cfg Config) *Node {
 	n := &Node{Config: cfg, maps: map[raid.VolumeID]*Map{}}
 	n.Groups.node = n
 	n.origins.blocks, n.origins.flights = map[originBlock]*cachedReply{}, map[originRange]*flight{}
+	n.origins.rejected = map[originBlock]bool{}
 	n.shrinks.job, n.defragments.job = owner.ReclaimJob, owner.DefragmentJob
 	return n
 }

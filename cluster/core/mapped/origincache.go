@@ -22,11 +22,15 @@ type originID struct {
 }
 
 // originCache holds the replies to the fetches of hosts. It evicts the oldest reply that has not
-// been used since its last turn, so a host that reads a whole template displaces little.
+// been used since its last turn. A full cache admits only replies that were wanted twice: blocks
+// that are read once would displace others, and cost a copy and an index entry each.
 type originCache struct {
 	limit, bytes int
 	blocks       map[originBlock]*cachedReply
 	replies      list.List // of *cachedReply, from the next to be evicted
+
+	rejected      map[originBlock]bool // the first blocks of recent replies that were not admitted
+	rejectedBytes int                  // the cost of those replies
 
 	flights  map[originRange]*flight
 	tidiedNs int64
@@ -66,6 +70,24 @@ const (
 )
 
 func (r *cachedReply) cost() int { return replyBytes + len(r.data) + int(r.to-r.from)*indexBytes }
+
+// usedBytes returns the memory of the cache.
+func (c *originCache) usedBytes() int { return c.bytes + len(c.rejected)*indexBytes }
+
+// admits reports whether a reply is worth caching. It remembers about as many other replies as the
+// cache could hold.
+func (c *originCache) admits(r *cachedReply, shared bool) bool {
+	first := originBlock{r.originID, r.from}
+	if shared || c.rejected[first] || c.usedBytes()+r.cost() <= c.limit {
+		return true
+	}
+	if c.rejectedBytes += r.cost(); c.rejectedBytes > c.limit {
+		clear(c.rejected)
+		c.rejectedBytes = r.cost()
+	}
+	c.rejected[first] = true
+	return false
+}
 
 // SetOriginCacheBytes sets the memory for the blocks that clones inherit.
 func (n *Node) SetOriginCacheBytes(bytes int) {
@@ -118,21 +140,26 @@ func (c *originCache) arrive(id originID, r *wire.Fetched) (waiting []raid.Volum
 	}
 	delete(c.flights, key)
 	complete := len(r.Data) == 0 || uint64(len(r.Data)) == (r.To-r.From)*raid.BlockBytes
-	if r.Outcome == wire.FetchOK && complete && c.limit > 0 {
-		cached := &cachedReply{originRange: key, data: bytes.Clone(r.Data)} // r.Data may pin a larger buffer
+	cached := &cachedReply{originRange: key, data: r.Data}
+	if r.Outcome == wire.FetchOK && complete && c.limit > 0 && c.admits(cached, len(x.waiting) > 0) {
+		cached.data = bytes.Clone(r.Data) // r.Data may pin a larger buffer
 		for block := r.From; block < r.To; block++ {
 			c.blocks[originBlock{id, block}] = cached
 		}
 		c.bytes += cached.cost()
 		c.replies.PushBack(cached)
-		c.evict()
 	}
+	c.evict()
 	return x.waiting
 }
 
 func (c *originCache) evict() {
-	for c.bytes > c.limit {
+	for c.usedBytes() > c.limit {
 		oldest := c.replies.Front()
+		if oldest == nil {
+			c.rejected, c.rejectedBytes = map[originBlock]bool{}, 0
+			return
+		}
 		r, _ := oldest.Value.(*cachedReply)
 		if r.used {
 			r.used = false

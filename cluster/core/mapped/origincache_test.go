@@ -74,14 +74,23 @@ func TestTheCacheKeepsWhatHostsUse(t *testing.T) {
 		b.expectFetch(0, false)
 		a.expectFetch(block, true)
 	}
-	b.expectFetch(1, true) // beyond the limit
+	b.expectFetch(7, true) // the full cache has rejected it once
 	for block := 10; block < 20; block++ {
 		a.inherit(block, 1, true)
 	}
+	b.expectFetch(7, false)
+	b.write(7, 1, 9)
+	b.expectBlock(7, 9)
+	a.expectFetch(7, false)
+}
+
+func TestBlocksThatAreReadOnceDisplaceNothing(t *testing.T) {
+	_, a, b := twoClones(t, 3)
+	for block := range 20 {
+		a.expectFetch(block, true)
+	}
 	b.expectFetch(1, false)
-	b.write(1, 1, 9)
-	b.expectBlock(1, 9)
-	a.expectFetch(1, false)
+	b.expectFetch(2, false)
 }
 
 // The heap is the judge, because the cache's own accounting may overlook a part.
