@@ -32,21 +32,21 @@ func cloneGoals(r *record) (goals []goal) {
 }
 
 func (b *bencher) measureClones(ctx context.Context, sites []*site) error {
-	var clones []*quietHosts
+	var clones, parentless []*quietHosts // on each site, so that both builds divide their caches alike
 	for _, s := range sites {
 		h, err := s.startGuests(ctx, "clone", "volume", "clone", templateSnapshot)
 		if err != nil {
 			return err
 		}
-		clones = append(clones, h)
-	}
-	parentless, err := sites[0].startGuests(ctx, "plain", "volume", "create", "--thin", "--size", "64MiB")
-	if err != nil {
-		return err
-	}
-	parentless.volumeBytes = popularBytes
-	if err := parentless.fill(ctx); err != nil {
-		return err
+		plain, err := s.startGuests(ctx, "plain", "volume", "create", "--thin", "--size", "64MiB")
+		if err != nil {
+			return err
+		}
+		plain.volumeBytes = popularBytes
+		if err := plain.fill(ctx); err != nil {
+			return err
+		}
+		clones, parentless = append(clones, h), append(parentless, plain)
 	}
 	for _, bytes := range guestReadBytes {
 		for round := range b.rounds {
@@ -58,14 +58,13 @@ func (b *bencher) measureClones(ctx context.Context, sites []*site) error {
 	return nil
 }
 
-func (b *bencher) measureClonesRound(ctx context.Context, bytes, round int, clones []*quietHosts,
-	parentless *quietHosts) error {
+func (b *bencher) measureClonesRound(ctx context.Context, bytes, round int, clones, parentless []*quietHosts) error {
 	popular := func(h *quietHosts) (float64, error) { return b.readRate(ctx, h, bytes, popularBytes) }
 	cached, err := measureByTurns(round, clones, popular)
 	if err != nil {
 		return err
 	}
-	reference, err := popular(parentless)
+	reference, err := measureByTurns(round, parentless, popular)
 	if err != nil {
 		return err
 	}
@@ -77,7 +76,7 @@ func (b *bencher) measureClonesRound(ctx context.Context, bytes, round int, clon
 	})
 	b.add(tableClones, cloneRow("popular", bytes), figIOPS, cached.current)
 	b.add(tableClones, cloneRow("popular", bytes), figOverOld, cached.current/cached.baseline)
-	b.add(tableClones, cloneRow("popular", bytes), figOfParentless, cached.current/reference)
+	b.add(tableClones, cloneRow("popular", bytes), figOfParentless, cached.current/reference.current)
 	b.add(tableClones, cloneRow("other", bytes), figIOPS, known(uncached.current))
 	b.add(tableClones, cloneRow("other", bytes), figOverOld, uncached.current/uncached.baseline)
 	return err
