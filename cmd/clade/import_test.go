@@ -78,6 +78,9 @@ func TestTheImportingNodeOwnsALargeVolumeTemporarily(t *testing.T) {
 	if events := s.expect("n1", "events"); strings.Count(events, "was handed off") != 2 {
 		t.Errorf("the events are:\n%s", events)
 	}
+	if events := s.expect("n1", "events --kind handoff --json"); strings.Contains(events, `"operator"`) {
+		t.Errorf("no operator has asked for these: %s", events)
+	}
 	if got := owner(2); got == busy || got == "none" || owner(1) != busy {
 		t.Errorf("the owners are %s and %s, after an import through %s", owner(1), got, busy)
 	}

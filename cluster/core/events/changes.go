@@ -319,7 +319,7 @@ func (d *diff) owner(was, v *membership.Volume) {
 	e.FromNode, e.Node = from, to
 	if n := d.s.Node(was.Data.Owner); failed {
 		e.Severity = api.SeverityWarning
-	} else if v.Placed == v.Data.Owner || (n != nil && n.Draining) {
+	} else if (v.Placed == v.Data.Owner && v.Home == 0) || (n != nil && n.Draining) {
 		e.By = api.ByOperator
 	}
 	d.moved[v.ID()] = true
