@@ -24,6 +24,11 @@ func (w *world) settle() {
 	w.rest()
 	w.checks.everything()
 	w.settleVolumes()
+	// A disk with orphaned data of a volume refuses its growth, which is then planned elsewhere.
+	unallocated := func(v *membership.Volume) bool { return v.Growth != nil && !v.Grows() }
+	if allocated := func() bool { return !slices.ContainsFunc(w.newestState().Volumes, unallocated) }; !allocated() {
+		w.runUntil(w.sched.nowNs+30*second, allocated)
+	}
 	s := w.newestState()
 	for _, h := range w.hosts {
 		for _, d := range h.disks {
