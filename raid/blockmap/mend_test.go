@@ -451,6 +451,22 @@ func TestAnUnwritableTreeBlockDoesNotStopTheMend(t *testing.T) {
 	expect(t, "contents and count", s.counts(leafBlocks-2)+s.holds(0, 0, 1), "")
 }
 
+func TestALeafThatTheMendCouldNotReadIsCheckedWhenItReturns(t *testing.T) {
+	s := newStraight(t, sealedThin())
+	s.mustWrite(0, filled(1))
+	s.mustWrite(leafBlocks, filled(2))
+	places := s.pathTo(leafBlocks)
+	s.owner.lost = map[uint64]bool{places[levelsMax-1]: true}
+	s.owner.bad = map[uint64]bool{places[levelsMax-2]: true}
+	s.salvage(nil)
+	s.onTurn = func(*Effects) {
+		if len(s.m.torn) > 0 {
+			s.owner.lost, s.owner.bad = nil, nil
+		}
+	}
+	expect(t, "contents and count", s.holds(0, 0, 1)+s.holds(0, leafBlocks, 2)+s.counts(0), "")
+}
+
 func TestAMapIsMendedOnce(t *testing.T) {
 	s := newVolumeWithA(t)
 	s.salvage(nil)

@@ -7,18 +7,21 @@ import "clade/raid"
 // unreadable child of such a block. So these entries are marked as lost after the mend, in copies
 // of the blocks above them, as a host's write would make them (MEND_COPIES).
 
-// replaceTorn works off Map.torn. It keeps an entry whose block can be read again.
+// replaceTorn works off Map.torn. If a block can be read again, another mend checks it instead.
 func (m *Map) replaceTorn() {
 	for len(m.torn) > 0 && m.admits && m.ready() {
 		x := m.torn[0]
 		place, _ := x.e.place()
 		m.loader.lack = 0
 		p, walked := m.walkTo(m.head.root, x.l, x.depth)
-		torn := walked && p[x.depth] == x.e && m.loader.block(place) == nil
-		if m.loader.lack != 0 && !m.loader.unreadable() {
+		named := walked && p[x.depth] == x.e
+		readable := named && m.loader.block(place) != nil
+		switch {
+		case m.loader.lack != 0 && !m.loader.unreadable():
 			return
-		}
-		if torn {
+		case readable:
+			m.head.mend.recounts = true
+		case named:
 			if ok, _ := m.placer.place(&op{first: x.l, last: x.l}, nil, 0, x.depth); !ok {
 				return
 			}

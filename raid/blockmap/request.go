@@ -269,8 +269,8 @@ func (m *Map) Take(nowNs int64, admits bool) *Effects {
 	if m.head.clone.dependent() {
 		m.Clone.expire()
 	}
-	m.mend()
 	m.replaceTorn()
+	m.mend()
 	m.Clone.storeSettled()
 	m.pump()
 	m.sendCombined() // a move must know which blocks have been overwritten
