@@ -59,8 +59,6 @@ type Map struct {
 	nonzero nonzeroHints
 	readers map[uint32]int // reads in flight, by snapshot
 
-	torn []treePosition // see mend_torn.go
-
 	Snapshots Keeper
 	Clone     Clone
 

@@ -240,7 +240,7 @@ func (m *Map) mendNext() bool {
 					return m.replaceEntry(item, lostEntry(item.e))
 				}
 				if live && !item.base {
-					m.torn = append(m.torn, item.treePosition)
+					m.Snapshots.torn = append(m.Snapshots.torn, item.treePosition)
 				}
 			}
 		}

@@ -203,7 +203,7 @@ var mendStories = map[string]func(t testing.TB) string{
 		}
 		return why
 	},
-	// A leaf was never stored. Its parent leaves the cache during the mend, and one read of it fails.
+	// A leaf was never stored. Its parent leaves the cache during the mend, and one read fails.
 	"MEND_AGAIN": func(t testing.TB) string {
 		s := newStraight(t, sealedThin())
 		s.mustWrite(0, filled(1))
@@ -460,7 +460,7 @@ func TestALeafThatTheMendCouldNotReadIsCheckedWhenItReturns(t *testing.T) {
 	s.owner.bad = map[uint64]bool{places[levelsMax-2]: true}
 	s.salvage(nil)
 	s.onTurn = func(*Effects) {
-		if len(s.m.torn) > 0 {
+		if len(s.m.Snapshots.torn) > 0 {
 			s.owner.lost, s.owner.bad = nil, nil
 		}
 	}

@@ -7,10 +7,10 @@ import "clade/raid"
 // unreadable child of such a block. So these entries are marked as lost after the mend, in copies
 // of the blocks above them, as a host's write would make them (MEND_COPIES).
 
-// replaceTorn works off Map.torn. If a block can be read again, another mend checks it instead.
+// replaceTorn works off Keeper.torn. If a block can be read again, another mend checks it.
 func (m *Map) replaceTorn() {
-	for len(m.torn) > 0 && m.admits && m.ready() {
-		x := m.torn[0]
+	for len(m.Snapshots.torn) > 0 && m.admits && m.ready() {
+		x := m.Snapshots.torn[0]
 		place, _ := x.e.place()
 		m.loader.lack = 0
 		p, walked := m.walkTo(m.head.root, x.l, x.depth)
@@ -27,7 +27,7 @@ func (m *Map) replaceTorn() {
 			}
 			m.markLost(x)
 		}
-		m.torn = m.torn[1:]
+		m.Snapshots.torn = m.Snapshots.torn[1:]
 	}
 }
 
@@ -39,7 +39,7 @@ func (m *Map) markLost(x treePosition) {
 	o := m.ops.take(Write)
 	o.then = func(kind raid.DoneKind, _ [][]byte) {
 		if kind == raid.DoneDropped {
-			m.torn = append(m.torn, x)
+			m.Snapshots.torn = append(m.Snapshots.torn, x)
 		}
 	}
 	m.commit(o)

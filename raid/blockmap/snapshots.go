@@ -66,7 +66,8 @@ type Keeper struct {
 	advanced bool // see Advanced
 	fences   int  // results that wait for earlier writes to end
 
-	mender mender // repairs the table and all trees after a salvage
+	mender mender         // repairs the table and all trees after a salvage
+	torn   []treePosition // see mend_torn.go
 	marks  deletionMarks
 }
 
