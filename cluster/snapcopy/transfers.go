@@ -27,9 +27,11 @@ import (
 )
 
 const (
-	// ahead is how many pieces one transfer has under way, and nodeAhead how many all of a node have: they share its table of requests with operators.
-	ahead     = 8
-	nodeAhead = 16
+	// ahead is the most pieces that are in flight for one volume: enough to fill the owner's
+	// batches. nodeAhead bounds those of all volumes, which share the node's table of requests
+	// with operators. It is larger, so that a volume that hangs does not stop the others.
+	ahead     = 16
+	nodeAhead = 24
 
 	// patience is how long a step may go without success: longer than any takeover, and than a node needs to start again.
 	patience = time.Minute
@@ -210,10 +212,13 @@ func (p *pipeline) add(ctx context.Context, s wire.Span, data []byte) error {
 func (p *pipeline) flush(ctx context.Context, left int) error {
 	if x := p.open; x != nil {
 		p.open, p.running = nil, append(p.running, x)
+		started := make(chan struct{})
 		go func() {
 			defer close(x.ended)
+			close(started)
 			x.reply, x.err = p.runner.step(ctx, p.vol, &x.TransferRequest)
 		}()
+		<-started // Go runs the newest goroutine first, but pieces in order are written as one stream
 	}
 	for len(p.running) > left {
 		x := p.running[0]

@@ -13,7 +13,7 @@ import (
 
 // A node abandons a step after ten seconds, but the disks still execute it. If too many steps wait
 // for saturated disks, all are abandoned and repeated without end. So a slow step halves the number
-// of its volume's concurrent steps, and a fast one doubles it.
+// of its volume's concurrent steps, a fast one doubles it, and an abandoned one reduces it to one.
 const (
 	slowStep = 4 * time.Second
 	fastStep = time.Second
@@ -38,7 +38,7 @@ func (t *windows) open(vol raid.VolumeID) (w *window, done func()) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if w = t.byVolume[vol]; w == nil {
-		w = &window{slots: semaphore.NewWeighted(nodeAhead)}
+		w = &window{slots: semaphore.NewWeighted(ahead)}
 		w.weight.Store(1)
 		t.byVolume[vol] = w
 	}
@@ -62,9 +62,12 @@ func (w *window) run(ctx context.Context, step func() error) error {
 	defer w.slots.Release(weight)
 	began := time.Now()
 	err := step()
-	if took := time.Since(began); took > slowStep {
-		w.weight.CompareAndSwap(weight, min(2*weight, nodeAhead))
-	} else if took < fastStep {
+	switch took := time.Since(began); {
+	case took > slowStep && err != nil:
+		w.weight.Store(ahead)
+	case took > slowStep:
+		w.weight.CompareAndSwap(weight, min(2*weight, ahead))
+	case took < fastStep:
 		w.weight.CompareAndSwap(weight, max(weight/2, 1))
 	}
 	if err == nil {

@@ -54,3 +54,25 @@ func TestATransferWithoutProgressFails(t *testing.T) {
 		t.Errorf("after %s: %v", took, err)
 	}
 }
+
+func TestAVolumeThatHangsDoesNotStopOtherTransfers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const hanging, healthy = 1, 2
+		r := New(func(ctx context.Context, q wire.AdminRequest) (wire.AdminReply, error) {
+			if q.Vol == hanging {
+				<-ctx.Done()
+			}
+			return wire.AdminReply{}, ctx.Err()
+		})
+		transfer := &wire.SnapshotRequest{Op: wire.SnapshotTransfer}
+		for range 100 {
+			go func() { _, _ = r.Ask(t.Context(), wire.AdminRequest{Vol: hanging, Snapshot: transfer}) }()
+		}
+		synctest.Wait()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		if _, err := r.Ask(ctx, wire.AdminRequest{Vol: healthy, Snapshot: transfer}); err != nil {
+			t.Error(err)
+		}
+	})
+}
