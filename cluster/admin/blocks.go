@@ -1,10 +1,12 @@
 package admin
 
 import (
+	"bufio"
 	"bytes"
-	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 
 	"clade/cluster/api"
@@ -17,23 +19,38 @@ import (
 // batchBodyMax leaves space for the line that lists a batch's spans.
 const batchBodyMax = snapcopy.BatchBytesMax + 128<<10
 
+// readBatch reads a line with a request, and the data that follows it.
+func readBatch(body *bufio.Reader) (q wire.TransferRequest, _ error) {
+	line, err := body.ReadBytes('\n')
+	if err == nil || errors.Is(err, io.EOF) {
+		err = json.Unmarshal(line, &q)
+	}
+	if err != nil {
+		return q, err
+	}
+	var expected uint64
+	if q.Step == wire.StepWrite {
+		expected, _ = snapcopy.SpanBytes(q.Spans) // Batch refuses invalid spans
+	}
+	data := bytes.NewBuffer(make([]byte, 0, expected+bytes.MinRead))
+	_, err = data.ReadFrom(body)
+	q.Data = data.Bytes()
+	return q, err
+}
+
 // blocks serves lowlevel.PathBlocks.
 func (s *Server) blocks(w http.ResponseWriter, req *http.Request) {
 	id, ok := number(w, req, "volume", "")
 	if !ok {
 		return
 	}
-	body := bytes.NewBuffer(make([]byte, 0, min(req.ContentLength, batchBodyMax)+bytes.MinRead))
 	req.Body = http.MaxBytesReader(w, req.Body, batchBodyMax)
 	conn := &flowing{w: w, req: req}
-	_, err := body.ReadFrom(conn)
-	line, data, _ := bytes.Cut(body.Bytes(), []byte("\n"))
-	var q wire.TransferRequest
-	if err := cmp.Or(err, json.Unmarshal(line, &q)); err != nil {
+	q, err := readBatch(bufio.NewReader(conn))
+	if err != nil {
 		refuse(w, http.StatusBadRequest, fmt.Errorf("request: %.400s", err.Error()))
 		return
 	}
-	q.Data = data
 	vol := raid.VolumeID(id)
 	reply, err := s.work.Copies.Batch(req.Context(), vol, &q)
 	if q.Step == wire.StepEnd {

@@ -256,17 +256,20 @@ func (c *partCopy) liveBatches(volumeBytes uint64) (batches []writeBatch) {
 	}
 	for blocks := range slices.Chunk(c.Data.set().ToArray(), batchBlocks) {
 		var spans []Span
-		data := rest[:0]
-		for _, block := range blocks {
-			if c.live.Contains(block) {
-				spans = appendBlock(spans, block, volumeBytes)
-				data = append(data, rest[:BlockBytes]...)
+		kept := 0
+		for i, block := range blocks {
+			if !c.live.Contains(block) {
+				continue
 			}
-			rest = rest[BlockBytes:]
+			if kept != i {
+				copy(rest[kept*BlockBytes:], rest[i*BlockBytes:][:BlockBytes])
+			}
+			spans, kept = appendBlock(spans, block, volumeBytes), kept+1
 		}
 		if len(spans) > 0 {
-			batches = append(batches, writeBatch{spans, data[:spanBytes(spans)]})
+			batches = append(batches, writeBatch{spans, rest[:spanBytes(spans)]})
 		}
+		rest = rest[len(blocks)*BlockBytes:]
 	}
 	return batches
 }

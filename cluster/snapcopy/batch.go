@@ -43,8 +43,8 @@ func (r *Runner) Batch(ctx context.Context, vol raid.VolumeID, q *wire.TransferR
 }
 
 func (r *Runner) pieces(ctx context.Context, vol raid.VolumeID, q *wire.TransferRequest) (*wire.TransferReply, error) {
-	total, ok := batchBytes(q)
-	if !ok {
+	total, ok := SpanBytes(q.Spans)
+	if !ok || (q.Step == wire.StepWrite && total != uint64(len(q.Data))) {
 		return nil, refusal.WithCode(refusal.Invalid, refusal.New("",
 			"a batch has at most %d spans and %d bytes, and a write has data for all", BatchSpansMax, BatchBytesMax))
 	}
@@ -77,13 +77,13 @@ func (r *Runner) pieces(ctx context.Context, vol raid.VolumeID, q *wire.Transfer
 	return out, p.flush(ctx, 0)
 }
 
-// batchBytes returns the length of a batch's spans, and whether the batch is well formed.
-func batchBytes(q *wire.TransferRequest) (total uint64, ok bool) {
-	for _, s := range q.Spans {
+// SpanBytes returns the total length of spans, and whether they fit into one batch.
+func SpanBytes(spans []wire.Span) (total uint64, ok bool) {
+	for _, s := range spans {
 		if s.Zeros || s.Bytes > BatchBytesMax-total || s.Offset+s.Bytes < s.Offset {
 			return 0, false
 		}
 		total += s.Bytes
 	}
-	return total, len(q.Spans) <= BatchSpansMax && (q.Step == wire.StepRead || total == uint64(len(q.Data)))
+	return total, len(spans) <= BatchSpansMax
 }

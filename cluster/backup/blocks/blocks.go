@@ -5,11 +5,11 @@ package blocks
 
 import (
 	"bufio"
-	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"sync"
 	"time"
@@ -75,8 +75,30 @@ func (s Snapshot) Read(ctx context.Context, spans []Span, into []byte) error {
 	})
 }
 
-// bodies saves allocating and clearing megabytes for each write.
-var bodies = sync.Pool{New: func() any { return &bytes.Buffer{} }}
+// lentBody is a request body that net/http sends from the caller's memory, in one piece.
+type lentBody struct {
+	mu    sync.Mutex
+	parts net.Buffers
+}
+
+func (b *lentBody) Read(p []byte) (int, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.parts.Read(p)
+}
+
+func (b *lentBody) WriteTo(w io.Writer) (int64, error) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	return b.parts.WriteTo(w)
+}
+
+// revoke ends the use of the memory, which net/http may continue after an early error response.
+func (b *lentBody) revoke() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	b.parts = nil
+}
 
 // step sends a request with its data, and reads the reply with its data. It may be repeated.
 func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into []byte) (*wire.TransferReply, error) {
@@ -84,18 +106,14 @@ func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into [
 	if err != nil {
 		return nil, err
 	}
-	body := bodies.Get().(*bytes.Buffer)
-	body.Reset()
-	body.Write(append(line, '\n'))
-	body.Write(data)
-	attempts := 0
 	path := fmt.Sprint(lowlevel.PathBlocks, "?volume=", s.Volume)
 	reply := &wire.TransferReply{}
 	err = s.Client.Failover(ctx, func(node *client.Client) error {
-		attempts++
+		body := &lentBody{parts: net.Buffers{append(line, '\n'), data}}
+		defer body.revoke()
 		ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 		defer cancel()
-		resp, err := node.Open(ctx, http.MethodPost, path, bytes.NewReader(body.Bytes()))
+		resp, err := node.Open(ctx, http.MethodPost, path, body)
 		if err != nil {
 			return err
 		}
@@ -111,9 +129,6 @@ func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into [
 		_, _ = in.Peek(1) // reaching the end lets the connection be reused
 		return json.Unmarshal(line, reply)
 	})
-	if err == nil && attempts == 1 { // a failed request may still be reading its body
-		bodies.Put(body)
-	}
 	return reply, err
 }
 
