@@ -3,7 +3,6 @@ package plan_test
 import (
 	"crypto/sha256"
 	"fmt"
-	"strings"
 	"testing"
 
 	"clade/membership"
@@ -19,9 +18,9 @@ func TestPlansAreUnchanged(t *testing.T) {
 	for seed := range uint64(60) {
 		sum := sha256.New()
 		planner := plan.New(plan.Config{SpareNs: 60e9, RebuildNs: 60e9})
-		statetest.History(seed, 9, 500, func(step statetest.Step) {
+		statetest.History(seed, 16, 500, func(step statetest.Step) {
 			s := step.State
-			if s.Applied%5 != 0 {
+			if s.Applied%5 != 0 || s.FeatureLevel < membership.MinServingLevel {
 				return
 			}
 			opt := plan.CurrentOptions(s)
@@ -32,16 +31,14 @@ func TestPlansAreUnchanged(t *testing.T) {
 			}
 			nowNs := int64(s.Applied) * 10e9
 			for _, d := range planner.Plan(s, &plan.Health{}, &consensus.View{}, nowNs) {
-				text := fmt.Sprintf("%+v", d.Propose)
-				fmt.Fprintln(sum, strings.Replace(text, " Temporary:false", "", 1)) // a later field
+				fmt.Fprintf(sum, "%+v\n", d.Propose)
 			}
 			for _, v := range s.Volumes {
 				part, err := v.NextPoolPart(s, s.Working(), 1000)
 				fmt.Fprintln(sum, part, err == nil, v.PoolHeadroomMiB(s, s.Working()))
 				more := &membership.VolumeMove{Vol: v.ID(), Parity: v.Data.Layout.M + 1}
 				_, err = plan.DryRun(s, more)
-				fmt.Fprintf(sum, "&{%v %v %v %v %v %v %v %v %v} %v\n", more.Vol, more.Disks, more.Add, more.Undo,
-					more.Forget, more.Parity, more.For, more.MiB, more.Layout, err == nil) // the fields of level 9
+				fmt.Fprintln(sum, more, err == nil)
 			}
 			for _, d := range s.Disks {
 				spare, _ := plan.UnfitSpare(s, d.ID)
