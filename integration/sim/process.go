@@ -431,9 +431,6 @@ func (p *process) sendPeers(out []core.PeerOut) {
 }
 
 func (p *process) sendPeer(m core.PeerOut) {
-	if m.Msg.History != nil && !membership.CapHistories.At(p.w.operator.level) {
-		return // as in the release that such a seed was chosen with
-	}
 	if m.Msg.Request != nil {
 		p.w.checks.request(m.Msg.Request)
 	}

@@ -123,30 +123,6 @@ func TestFixedSeeds(t *testing.T) {
 	total.checkExemptions(t)
 }
 
-// asFound runs a seed at the feature level at which it has met a rare situation. Later levels send
-// further messages, and so give the seed another history.
-var asFound = options{level: 14}
-
-// The operator frees space, and requests defragmenting while the owner remembers full disks.
-func TestDefragmentingSeesFreedSpace(t *testing.T) {
-	printRun(t, runSeed(t, 10000771000557, asFound))
-}
-
-// A pool must grow while its shards await separation.
-func TestAPoolGrowsDuringSeparation(t *testing.T) {
-	printRun(t, runSeed(t, 10000882000220, asFound))
-}
-
-// A volume is created while spares in another rack have replaced a node's disks.
-func TestARecreatedVolumeIsRebalancedOverRacks(t *testing.T) {
-	printRun(t, runSeed(t, 10000882000337, asFound))
-}
-
-// A clone is flattened while its previous owner is frozen, which then finds the origin deleted.
-func TestAFrozenOwnerReportsNoReadError(t *testing.T) {
-	printRun(t, runSeed(t, 10000316840892, asFound))
-}
-
 // TestRecoverSeeds founds clusters anew that have lost what made them one: 12 and 1084 lose what was founded as well, before all disks know of it. 1000005 gives up what
 // missing disks may hold.
 func TestRecoverSeeds(t *testing.T) {

@@ -84,6 +84,19 @@ func TestHowDefragmentingEndsWithoutItsWork(t *testing.T) {
 	}
 }
 
+func TestDefragmentingSeesFreedSpace(t *testing.T) {
+	v := newVolume(t).fragment()
+	capacity := v.State.Disk(1).CapacityMiB
+	v.setDiskMiB(4)
+	v.must(request{Op: wire.SnapshotDefragment})
+	v.run(second)
+	expect(t, "on a full disk", v.defragmenting().Outcome, wire.DefragmentOutOfSpace)
+	v.setDiskMiB(capacity)
+	v.must(request{Op: wire.SnapshotDefragment})
+	v.run(second)
+	expect(t, "wanted afterwards", v.PoolWant(), PoolWant{MostMiB: workspaceLeastBytes >> 20, Optional: true})
+}
+
 func TestWhenAVolumeIsDefragmentedAutomatically(t *testing.T) {
 	for name, c := range map[string]struct {
 		state   func(*served)
