@@ -141,7 +141,6 @@ func TestOnlyAServedVolumeIsMigrated(t *testing.T) {
 				"its pool is shrinking":   after(shrinks).expect(""),
 				"it is switched off":      after(applies(&Handoff{Vol: 1, Epoch: 1, Rest: true})).expect(""),
 				"it was forced":           after(frozen(1)).expect(""),
-				"the cluster is too old":  after(atLevel(CapFormat3)).expect(""),
 			}.run(t, storageWorld(5, stored(2, 1024, 1, 2, 3), request), (*world).migrate)
 		})
 	}
@@ -234,7 +233,6 @@ func TestWhenALostDiskIsReplacedOrRebuilt(t *testing.T) {
 		"a rebuild was just proposed": after(noSpare, lost, looks, func(w *world) { w.now -= 900 * ms }).expect(""),
 		"the disk has just failed":    after(looks, waits(delayNs), fails(3)).expect(""),
 		"spares are turned off":       after(config(0, 0), lost).expect(""),
-		"the cluster is too old":      after(lost, atLevel(CapGiveUp)).expect(""),
 		"its volume has forked":       after(lost, forked(1)).expect(""),
 		"another volume has forked": after(stored(1, 64, 1, 2), fails(3), forked(2), looks, waits(delayNs)).
 			expect(spare),
@@ -277,8 +275,7 @@ func TestWhenAnUnfitSpareIsReported(t *testing.T) {
 		"the disk is empty": after(fails(3), orphans(1), orphans(2), orphans(4),
 			func(w *world) { w.State.Volumes = nil }).
 			expect("0"),
-		"the disk was removed":   after(func(w *world) { w.State.Disks = w.State.Disks[:2] }).expect("0"),
-		"the cluster is too old": after(fails(3), tooSmall, atLevel(CapGiveUp)).expect("0"),
+		"the disk was removed": after(func(w *world) { w.State.Disks = w.State.Disks[:2] }).expect("0"),
 	}.run(t, storageWorld(4, stored(2, 1024, 1, 2, 3)), func(w *world) string {
 		spare, _ := UnfitSpare(w.State, 3)
 		return fmt.Sprint(spare)

@@ -73,7 +73,7 @@ func (p *Planner) lostForLong(s *membership.State, nowNs int64) raid.DiskSet {
 func (p *Planner) planMigrations(s *membership.State, nowNs int64) (out []Decision) {
 	m := &p.moves
 	everyNs := movesEveryNs * int64(1+len(s.Volumes)/1024) // each look visits all volumes
-	if !s.Has(membership.CapMigration) || nowNs-m.lookedNs < everyNs {
+	if nowNs-m.lookedNs < everyNs {
 		return nil
 	}
 	m.lookedNs = nowNs

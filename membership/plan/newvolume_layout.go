@@ -92,7 +92,7 @@ func (x layoutChoice) on(only raid.DiskSet, asked membership.FailureDomain) (
 	}
 	counted, domain := x.domains(disks.all, asked)
 	count := counted.Kind().Count
-	if x.state.Has(membership.CapDrainedPlacement) && counted != membership.DomainDisk {
+	if counted != membership.DomainDisk {
 		disks.placeable = append(disks.placeable, disks.drained...)
 	}
 	possible := func(l raid.Layout) bool { return count(disks.available) >= l.K && count(disks.placeable) >= l.Width() }

@@ -37,10 +37,6 @@ func TestTheDefaultLayout(t *testing.T) {
 		{"------", "", func(s *membership.State, _ *request) { s.Disks[2].Evacuating = true }, "3+2 machine"},
 		{"----", "xxyy", drain, "1+1 machine"},
 		{"----", "xxyy", func(_ *membership.State, c *request) { c.Disks = raid.DiskSet{1, 2} }, "1+1 node"},
-		{"----", "xxyy", func(s *membership.State, c *request) {
-			drain(s, c)
-			s.FeatureLevel = int(membership.CapDrainedPlacement) - 1
-		}, "1+1 needs 2 machines"},
 	} {
 		cluster := newClusterAt(t, membership.MaxFeatureLevel, len(c.racks), 1)
 		cluster.SetMachines(c.machines)

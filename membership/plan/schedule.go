@@ -312,8 +312,7 @@ func (p *scheduler) apart(v *membership.Volume, at []raid.DiskID, from raid.Disk
 // guarantee about machines, but survives the failure of one if its shards are spread well.
 func (p *scheduler) shardsOnMachine(v *membership.Volume, at []raid.DiskID, from raid.DiskID,
 	to *diskState) (there, most int) {
-	if v.Domain.SpansMachines() ||
-		(v.Domain == membership.DomainDisk && !p.s.Has(membership.CapMachineSpread)) {
+	if v.Domain.SpansMachines() {
 		return 0, 0
 	}
 	others := make([]*placement.Disk, 0, raid.ShardsMax)
@@ -337,7 +336,7 @@ func (p *scheduler) concentrates(v *membership.Volume, at []raid.DiskID, from ra
 		return false, false
 	}
 	now, _ := p.shardsOnMachine(v, at, from, was)
-	return there > now, p.s.Has(membership.CapMachineSpread)
+	return there > now, true
 }
 
 // aside reports whether a shard would enter the failure domain of disk d, which is reserved for

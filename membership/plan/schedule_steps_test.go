@@ -109,8 +109,6 @@ func TestWhereAShardGoes(t *testing.T) {
 			expect(to5),
 		"whatever the failure domain": after(onMachinesNamed("abcad"), domainIs(DomainDisk), evacuates(3)).
 			expect(to5),
-		"except at an older level": after(onMachinesNamed("abcad"), domainIs(DomainDisk), evacuates(3),
-			atLevel(CapMigration)).expect(to4),
 		"nowhere, if its disk is back": after(rebuilding(3), diskBecomes(3, DiskOK)).expect(""),
 		"a lost disk is rebuilt only once": after(evacuates(3), rebuilding(3), hasFree(0, 4, 5)).
 			expect("v1 lost blocked"),

@@ -18,7 +18,7 @@ const DefaultSpareNs = 30 * 60e9
 // spare can, if there is no spare, or if none is needed.
 func UnfitSpare(s *membership.State, lost raid.DiskID) (spare raid.DiskID, why error) {
 	d := s.Disk(lost)
-	if d == nil || !s.Lost(d) || d.Leaving(s) || s.UsedMiB(lost) == 0 || !s.Has(membership.CapSpares) {
+	if d == nil || !s.Lost(d) || d.Leaving(s) || s.UsedMiB(lost) == 0 {
 		return 0, nil
 	}
 	for i := range s.Disks {
@@ -50,7 +50,7 @@ const spareAgainNs = 5e9
 
 // planSpares replaces disks that are long lost with the spare that spareFor chooses.
 func (p *Planner) planSpares(s *membership.State, nowNs int64) []Decision {
-	if p.opt.SpareNs <= 0 || !s.Has(membership.CapSpares) {
+	if p.opt.SpareNs <= 0 {
 		return nil
 	}
 	// The countdown for the disks of a lost rack begins when the first of its nodes is back.
@@ -93,7 +93,7 @@ func spareFor(s *membership.State, lost *membership.Disk) (best *membership.Disk
 		if x == lost || s.CheckSpare(x, lost) != nil {
 			continue
 		}
-		if _, known := concentration[x.Node]; !known && s.Has(membership.CapMachineSpread) {
+		if _, known := concentration[x.Node]; !known {
 			inRack[x.Node] = rackCrowding(s, lost.ID, x.Node)
 			concentration[x.Node] = concentrationWith(s, lost.ID, x.Node)
 		}
