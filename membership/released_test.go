@@ -160,7 +160,7 @@ func TestFormerLevel(t *testing.T) {
 func TestStatesWithNVMeCanBeRestored(t *testing.T) {
 	attachments := 0
 	for seed := range uint64(8) {
-		statetest.History(seed, int(membership.CapNVMe), 300, func(step statetest.Step) {
+		statetest.History(seed, membership.MinServingLevel, 300, func(step statetest.Step) {
 			snapshot := step.State.Snapshot()
 			if !bytes.Contains(snapshot, []byte("nvme_index")) {
 				return

@@ -32,9 +32,6 @@ type floorKeeper struct {
 // step proposes what is due. A floor whose proposal is lost is noted again.
 func (k *floorKeeper) step(out *outlet, vols volumes, wallMs int64) {
 	s := out.group.State()
-	if !s.Has(membership.CapCommitFloors) {
-		return
-	}
 	k.proposeForks(out)
 	if out.now-k.notedNs >= floorAgeNs && len(k.due) == 0 {
 		recorded := func(f membership.VolumeFloor) bool { return !f.After(s.Floor(f.Vol)) }

@@ -148,9 +148,8 @@ func TestANodeAnnouncesItsStopOnce(t *testing.T) {
 		prepare func(*rig)
 		want    int
 	}{
-		"a running node":     {func(*rig) {}, 1},
-		"before the upgrade": {func(r *rig) { r.n.State().FeatureLevel = int(membership.CapStopWait) - 1 }, 0},
-		"without a term":     {func(r *rig) { r.stalled = true; r.endTerms(1) }, 0},
+		"a running node": {func(*rig) {}, 1},
+		"without a term": {func(r *rig) { r.stalled = true; r.endTerms(1) }, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
 			r := following(t)

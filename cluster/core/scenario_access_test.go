@@ -308,16 +308,3 @@ func TestDetachWaitsForMetadataBackups(t *testing.T) {
 		t.Errorf("the backups are current, but the reply is %+v", reply())
 	}
 }
-
-func TestHostsNeedTheUpgradeFinished(t *testing.T) {
-	l := newLab(t, 3)
-	l.level = int(membership.CapHosts) - 1
-	l.found()
-	vol := l.create(1, 2, 1)
-	for _, c := range []membership.Body{&membership.HostAdd{Name: "h1", MACs: []aoe.MAC{{2, 1}}}, &membership.HostRemove{Name: "h1"}, attach(vol, "h1"),
-		&membership.VolumeDetach{Vol: vol, Everybody: true}, &membership.SetLimit{Vol: vol}, &membership.Create{Nobody: true}} {
-		if r := l.command(2, c); !strings.Contains(r.Err, "clade upgrade finish") {
-			t.Errorf("%s: %+v", c.CommandType(), r)
-		}
-	}
-}

@@ -267,26 +267,20 @@ func TestFloorsOfTheLargestClusters(t *testing.T) {
 	}
 }
 
-// A disk may lose its write cache in a power failure, so floors must lag behind the writes. Nodes
-// of an older release could not decode them.
-func TestAFloorIsProposedAfterADelayAndOnlyAfterTheUpgrade(t *testing.T) {
-	for level, want := range map[membership.Capability]uint64{
-		membership.CapCommitFloors - 1: 0,
-		membership.CapCommitFloors:     1,
-	} {
-		l := newLab(t, 1)
-		l.level = int(level)
-		l.found()
-		l.create(1, 1, 0)
-		l.station(1).put(1, 0, 1)
-		n := l.box(1).node
-		before := n.State().Applied
-		l.pass(floorAgeNs - 100*ms)
-		early := n.State().Applied - before
-		l.pass(2 * floorsEveryNs)
-		if all := n.State().Applied - before; early > 0 || all != want {
-			t.Errorf("level %d: %d entries, of which %d too early", level, all, early)
-		}
+// A disk may lose its write cache in a power failure, so floors must lag behind the writes.
+func TestAFloorIsProposedAfterADelay(t *testing.T) {
+	l := newLab(t, 1)
+	l.level = membership.MinServingLevel
+	l.found()
+	l.create(1, 1, 0)
+	l.station(1).put(1, 0, 1)
+	n := l.box(1).node
+	before := n.State().Applied
+	l.pass(floorAgeNs - 100*ms)
+	early := n.State().Applied - before
+	l.pass(2 * floorsEveryNs)
+	if all := n.State().Applied - before; early > 0 || all != 1 {
+		t.Errorf("%d entries, of which %d too early", all, early)
 	}
 }
 

@@ -36,7 +36,7 @@ func (n *Node) ProposeStop(nowNs int64, c *membership.NodeStop) {
 
 // AnnounceStop tells the cluster that this node stops, whether or not it is needed.
 func (n *Node) AnnounceStop(nowNs int64) {
-	if term := n.lease.Term(); term != 0 && !n.lease.Final() && n.State().Has(membership.CapStopWait) {
+	if term := n.lease.Term(); term != 0 && !n.lease.Final() {
 		n.ProposeStop(nowNs, &membership.NodeStop{Node: n.opt.ID, StopRequest: membership.StopRequest{Term: term}})
 	}
 }

@@ -86,7 +86,7 @@ func (n *Node) volumeChanged(v *volume, mv *membership.Volume) {
 	if v.Owner != nil {
 		v.Owner.SetVolume(n.now, mv.Data)
 		v.followLate(n.now, old)
-		if mv.Resting() && n.group.State().Has(membership.CapCommitFloors) {
+		if mv.Resting() {
 			v.Owner.RecordFinalFloor(n.book.machine.wallMs(n.now))
 		}
 		n.front.FollowHandoff(v.Volume)
@@ -159,9 +159,7 @@ func (n *Node) checkOwners(vols volumes) {
 			v.Owner.PlaceInSyncLists()
 			v.Owner.RecordWatermarks()
 			v.Owner.RecordLostRows(v.Conf.Pool != nil)
-			if s.Has(membership.CapCommitFloors) {
-				v.Owner.RevealFloors()
-			}
+			v.Owner.RevealFloors()
 			if s.Has(membership.CapSalvage) {
 				v.Owner.AllowSalvage()
 			}

@@ -99,16 +99,14 @@ func TestAFloorIsProposedOnlyWhenNoWriteCacheCanLoseIt(t *testing.T) {
 
 func TestOnlyAVolumeThatIsSwitchedOffRecordsAFinalFloor(t *testing.T) {
 	for name, c := range map[string]struct {
-		level   membership.Capability
 		handoff membership.Handoff
 		records bool
 	}{
-		"it is switched off": {membership.CapCommitFloors, membership.Handoff{Rest: true}, true},
-		"it is handed off":   {membership.CapCommitFloors, membership.Handoff{Target: 2}, false},
-		"before the upgrade": {membership.CapCommitFloors - 1, membership.Handoff{Rest: true}, false},
+		"it is switched off": {membership.Handoff{Rest: true}, true},
+		"it is handed off":   {membership.Handoff{Target: 2}, false},
 	} {
 		t.Run(name, func(t *testing.T) {
-			r := newRig(t, statetest.New(t, int(c.level), 3, 1))
+			r := newRig(t, statetest.New(t, membership.MinServingLevel, 3, 1))
 			r.serveAt(r.create(), 1)
 			r.write()
 			r.pass(600 * ms)

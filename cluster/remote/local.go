@@ -31,13 +31,6 @@ func (l *localCluster) propose(ctx context.Context, c membership.Body) error {
 
 // latest returns a state that includes everything that was committed before the call.
 func (l *localCluster) latest(ctx context.Context) (*membership.State, error) {
-	st, err := l.State(ctx)
-	if err == nil {
-		err = membership.FitsLevel(&membership.ReplicationEdit{}, st.FeatureLevel)
-	}
-	if err != nil {
-		return nil, err
-	}
 	reply, err := l.Admin(ctx, wire.AdminRequest{Kind: "propose", Command: &membership.Barrier{}})
 	if err == nil {
 		err = reply.Failure()

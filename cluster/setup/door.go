@@ -77,10 +77,9 @@ func doorAt(caller mesh.Caller, addr string) (*door, error) {
 			return nil, refusal.New("write host:port, as in 10.0.0.1:7770, "+
 				"or the token that 'clade node invite' prints", "%q is not a cluster address", addr)
 		}
-		d.Plain = true // a cluster of the former release can be joined, too
 		d.Want = func(public membership.PublicKey) error {
 			if d.seen == (membership.PublicKey{}) {
-				d.seen, d.Plain = public, false
+				d.seen = public
 			}
 			return d.same(d.seen == public)
 		}
@@ -117,14 +116,13 @@ func (d *door) useJoinSecret(ctx context.Context, secret secure.Secret) error {
 }
 
 func (d *door) exchangeProofs(ctx context.Context, secret secure.Secret, h mesh.Hello) (mesh.Welcome, error) {
-	d.Plain = false
 	h.Proof = secure.JoinerProof(secret.Hash(), d.Key.Public)
 	w, err := d.call(ctx, h)
 	if err != nil {
 		return w, err
 	}
 	if !hmac.Equal(w.Proof, secure.MemberProof(secret.Hash(), d.seen, d.Key.Public)) {
-		return w, refusal.New("check the address; if that node runs an older release, use a token: clade node invite",
+		return w, refusal.New("check the address, or use a token: clade node invite",
 			"the node at %s does not know the join secret", d.addr)
 	}
 	d.secret = secret

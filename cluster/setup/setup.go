@@ -503,7 +503,7 @@ func join(ctx context.Context, opt JoinOptions, cfg config.Config, dir string) (
 		}
 	}
 	out.Warnings = append(transportWarnings(&cfg, mtus, opt.Witness, w.Joined), out.Warnings...)
-	if err := checkFit(&opt, &cfg, mtus, door.addr, &w); err != nil {
+	if err := checkFit(&opt, &cfg, mtus, &w); err != nil {
 		return nil, err
 	}
 	if d := time.Until(time.Unix(0, w.RealNs)); d > time.Second || d < -time.Second {
@@ -595,16 +595,12 @@ func (d *door) rehearse(ctx context.Context, request mesh.Hello, out *Prepared) 
 	return err
 }
 
-// checkFit returns an error if the cluster at addr cannot support the new node's settings.
-func checkFit(opt *JoinOptions, cfg *config.Config, mtus []int, addr string, w *mesh.Welcome) error {
-	if opt.Rack != "" && !membership.CapRacks.At(w.Feature) { // that node would ignore the rack
-		return refusal.New("join without --rack, and name it after clade upgrade finish: clade node set",
-			"the node at %s runs a release that knows no racks", addr)
-	}
+// checkFit returns an error if the cluster cannot support the new node's settings.
+func checkFit(opt *JoinOptions, cfg *config.Config, mtus []int, w *mesh.Welcome) error {
 	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(cfg)); err != nil {
 		return err
 	}
-	return diskformat.CheckClass(opt.Class, max(w.Joined.FeatureLevel, int(membership.CapClasses)-1))
+	return diskformat.CheckClass(opt.Class, w.Joined.FeatureLevel)
 }
 
 // needed asks the cluster whether it needs a disk of its own that is about to be formatted.

@@ -14,7 +14,6 @@ import (
 
 // textReaders are the files that may search text for people, each with its reason.
 var textReaders = map[string]string{
-	"cluster/core/events/changes.go":      "audit lines of released nodes that have no events",
 	"cluster/core/report/past.go":         "command names and the volume's name in stored events",
 	"cmd/clade/internal/lab/demo_data.go": "go.mod",
 	"cluster/local/config/wrongtype.go":   "errors of the TOML library",

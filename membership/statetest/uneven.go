@@ -11,7 +11,7 @@ import (
 // nodes are drained, and it may have racks.
 func Uneven(t *testing.T, r *rand.Rand) *Cluster {
 	t.Helper()
-	c := New(t, int(membership.CapMACs), 1+r.IntN(7), 1+r.IntN(3)) // at this level, nodes join without keys
+	c := New(t, int(membership.CapKeys)-1, 1+r.IntN(7), 1+r.IntN(3)) // at this level, nodes join without keys
 	c.State.FeatureLevel = membership.MaxFeatureLevel
 	racks := pick(r, [][]string{{""}, {"a", "b"}, {"a", "b", "c"}})
 	for i := range c.State.Nodes {

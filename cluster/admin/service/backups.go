@@ -47,11 +47,7 @@ func (s *Backups) latest(ctx context.Context) (*membership.State, error) {
 	if err := s.cluster.node.Barrier(ctx); err != nil {
 		return nil, err
 	}
-	state, err := s.cluster.node.State(ctx)
-	if err != nil {
-		return nil, err
-	}
-	return state, membership.FitsLevel(&membership.BackupSync{}, state.FeatureLevel)
+	return s.cluster.node.State(ctx)
 }
 
 // change executes a command or its dry run, and returns the resulting state.

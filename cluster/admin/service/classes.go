@@ -38,7 +38,7 @@ func (s Classes) List(ctx context.Context) ([]api.Class, error) {
 func (s Classes) UpdateDisk(ctx context.Context, id string, change api.DiskUpdate) (*api.Disk, error) {
 	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err == nil {
-		err = checkDiskClass(&st.Cluster, change.Class)
+		err = checkDiskClass(change.Class)
 	}
 	if err != nil {
 		return nil, err
@@ -54,7 +54,7 @@ func (s Classes) UpdateDisk(ctx context.Context, id string, change api.DiskUpdat
 }
 
 // checkDiskClass returns why a disk cannot be given a class.
-func checkDiskClass(s *report.Status, class string) error {
+func checkDiskClass(class string) error {
 	if err := membership.DiskClass(class).Valid(); err != nil {
 		return invalid("%v", err)
 	}
@@ -74,12 +74,12 @@ func CheckVolumeClass(s *report.Status, class string) error {
 
 // checkReplicaClass is CheckVolumeClass for a class of another cluster, which checks whether
 // the class exists.
-func checkReplicaClass(s *report.Status, class string) error {
+func checkReplicaClass(class string) error {
 	switch class {
 	case "", api.ClassAny:
 		return nil
 	}
-	return checkDiskClass(s, class)
+	return checkDiskClass(class)
 }
 
 // sourceSearchMax bounds the search for the source of a stream, which asks volume by volume.

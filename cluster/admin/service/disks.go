@@ -88,7 +88,7 @@ func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 		return DiskRequest{}, invalid("disk path %.300q is not absolute", spec.Path)
 	}
 	if spec.Class != "" {
-		if err := checkDiskClass(&st.Cluster, spec.Class); err != nil {
+		if err := checkDiskClass(spec.Class); err != nil {
 			return DiskRequest{}, err
 		}
 	}
@@ -100,8 +100,6 @@ func (st *Status) diskRequest(spec api.DiskSpec) (DiskRequest, error) {
 		case err != nil:
 			return DiskRequest{}, err
 		case n.ID == st.Cluster.Self:
-		case !membership.CapRemoteFormat.At(st.Cluster.FeatureLevel):
-			return DiskRequest{}, WrongNode(n.Name)
 		case n.State == "down":
 			return DiskRequest{}, fail(api.CodeConflict, "retry when clade status shows it as up",
 				"node %s is down or unreachable", n.Name)

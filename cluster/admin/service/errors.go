@@ -50,9 +50,3 @@ func AsError(err error) *api.Error {
 	out.Refused = out.Status != http.StatusServiceUnavailable
 	return &out
 }
-
-// WrongNode is the error of a node that cannot have another node format a device.
-func WrongNode(name string) error {
-	return fail(api.CodeWrongNode, "send the request to node "+name+", or finish the upgrade: clade upgrade finish",
-		"during an upgrade, a node can format only its own devices")
-}

@@ -113,13 +113,10 @@ func (r Racks) Prefer(ctx context.Context, name string, preferred bool) error {
 	if err != nil {
 		return err
 	}
-	c := &membership.PreferRack{}
-	if err := membership.FitsLevel(c, st.Cluster.FeatureLevel); err != nil {
-		return err
-	}
 	if x, err := findRack(st, name); err != nil || x.Preferred == preferred {
 		return err
 	}
+	c := &membership.PreferRack{}
 	if preferred {
 		c.Rack = name
 	}

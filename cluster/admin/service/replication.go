@@ -210,7 +210,7 @@ func checkStart(st *Status, it *replicated, spec api.ReplicationSpec) error {
 	if _, err := findPeer(st, spec.Peer); err != nil {
 		return err
 	}
-	if err := checkReplicaClass(&st.Cluster, spec.Class); err != nil {
+	if err := checkReplicaClass(spec.Class); err != nil {
 		return err
 	}
 	if it.group != nil {

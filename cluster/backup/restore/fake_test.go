@@ -40,7 +40,7 @@ type fake struct {
 }
 
 func newFake() *fake {
-	return &fake{Status: report.Status{Cluster: "new", FeatureLevel: int(membership.CapBackups),
+	return &fake{Status: report.Status{Cluster: "new", FeatureLevel: membership.MinServingLevel,
 		Shelves: []api.Shelf{{Number: 7, State: api.ShelfActive, Slots: &api.SlotRange{}}}},
 		receiving: map[uint64]*wire.Receiving{}, offer: &api.VolumeOffer{FreeBytes: 1 << 30},
 		fault: func(string) error { return nil }}

@@ -47,13 +47,6 @@ func (c *Changes) Applied(s *membership.State, r *membership.Result) []api.Event
 	d.shelves()
 	d.backups()
 	d.restores()
-	// A node of an earlier release has no events: its commands are known only from the audit log.
-	if n := s.Node(r.By); r.Note != nil && n != nil && !membership.CapEvents.At(n.MaxFeature) {
-		d.add(api.EventCommand, api.EventObjects{}, "%s", r.Note.Text).By = api.ByOperator
-		if e := &d.out[len(d.out)-1]; !strings.HasSuffix(e.Message, ": done") {
-			e.Severity, e.Outcome = api.SeverityWarning, api.OutcomeFailed
-		}
-	}
 	c.remember(s)
 	return d.out
 }

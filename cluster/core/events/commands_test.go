@@ -241,20 +241,6 @@ func TestEventsOfPlannedMigrations(t *testing.T) {
 	})
 }
 
-func TestOnlyTheCommandsOfAnEarlierReleaseComeFromTheAuditLog(t *testing.T) {
-	note := func(by raid.NodeID, text string) membership.Result {
-		return membership.Result{By: by, Note: &membership.Note{Text: text}}
-	}
-	upgraded := func(h *house) { h.state.Nodes[0].MaxFeature = int(membership.CapEvents) }
-	applyEach(t, map[string]command{
-		"it has succeeded":      {nil, noChange, note(1, "drain n2: done"), "info operator: drain n2: done"},
-		"it has failed":         {nil, noChange, note(1, "drain n2: failed"), "warning operator: drain n2: failed"},
-		"its node has events":   {upgraded, noChange, note(1, "drain n2: done"), ""},
-		"its node was removed":  {nil, noChange, note(4, "drain n2: done"), ""},
-		"a command has no note": {nil, noChange, membership.Result{By: 1}, ""},
-	})
-}
-
 func TestEventsOfRestores(t *testing.T) {
 	restore := func(ended bool, failure string) func(*house) {
 		return func(h *house) {

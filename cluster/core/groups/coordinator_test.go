@@ -31,7 +31,7 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	r := &rig{Cluster: statetest.New(t, int(membership.CapGroups), 3, 1), t: t, c: New("leader"), nowNs: second}
+	r := &rig{Cluster: statetest.New(t, membership.MinServingLevel, 3, 1), t: t, c: New("leader"), nowNs: second}
 	r.answerAll()
 	for slot := range membership.Slot(2) {
 		create := statetest.Create(slot+1, 2, 1, 64)

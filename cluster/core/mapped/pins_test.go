@@ -19,7 +19,7 @@ type pinRig struct {
 
 func newPinRig(t *testing.T) *pinRig {
 	conf := &membership.Volume{Data: &raid.Volume{ID: 1}}
-	state := &membership.State{FeatureLevel: int(membership.CapClones), NextVolume: 2,
+	state := &membership.State{FeatureLevel: membership.MinServingLevel, NextVolume: 2,
 		Volumes: []*membership.Volume{conf}}
 	node := NewNode(Config{Known: &Known{State: state, NextVolume: 2}, Wants: &Wants{}})
 	v := new(node.NewVolume(conf, nil))

@@ -19,7 +19,7 @@ type rackCluster struct{ *statetest.Cluster }
 
 func newRackCluster(t *testing.T, racks string, voters ...raid.NodeID) rackCluster {
 	t.Helper()
-	c := rackCluster{statetest.New(t, int(membership.CapMigration)-3, len(racks), 1)}
+	c := rackCluster{statetest.New(t, int(membership.CapKeys)-1, len(racks), 1)}
 	c.State.FeatureLevel = membership.MaxFeatureLevel
 	for i, rack := range racks {
 		if rack >= 'A' && rack <= 'Z' {

@@ -50,7 +50,7 @@ func judgeState(s *membership.State, volumes ...string) *Status {
 func TestASelectedVolumeHasTheSameStatus(t *testing.T) {
 	narrowed := 0
 	for seed := range uint64(6) {
-		statetest.History(seed, int(membership.CapGroups), 500, func(step statetest.Step) {
+		statetest.History(seed, membership.MinServingLevel, 500, func(step statetest.Step) {
 			if step.State.Applied%20 != 0 {
 				return
 			}

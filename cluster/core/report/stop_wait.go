@@ -50,7 +50,7 @@ func (x *StopWait) Step(input *StopView) StopStep {
 	}
 	row := s.Node(w.Self)
 	useless := row == nil || len(input.InUse) == 0 || w.NowNs-x.quorumNs >= StopQuorumNs
-	if input.Permitted || useless || !s.Has(membership.CapStopWait) {
+	if input.Permitted || useless || w.Log.Outdated {
 		return StopStep{Done: true}
 	}
 	request := membership.StopRequest{Term: input.Term, Waits: x.reason(input)}

@@ -50,7 +50,7 @@ func TestANodeStopsOnlyWhenItsHostsDoNotNeedIt(t *testing.T) {
 		{"it has the permission", func(x *stopper) { x.input.Permitted = true }, immediately},
 		{"no host uses a volume", func(x *stopper) { x.input.InUse = nil }, immediately},
 		{"it is no member", func(x *stopper) { x.Self = 9 }, immediately},
-		{"the cluster cannot record a stop", func(x *stopper) { x.below(membership.CapStopWait) }, immediately},
+		{"the cluster is too old to serve", func(x *stopper) { x.Log.Outdated = true }, immediately},
 		{"another node is down", func(x *stopper) { x.kill(3) }, needed + "|, or n3 is back"},
 		{"another node has the permission", func(x *stopper) { x.node(3).Stop.Term = 1 }, needed + "|n3 is back"},
 		{"a disk is being resynced", func(x *stopper) { x.stale(3) }, needed + "|, or e7.1 is in sync"},

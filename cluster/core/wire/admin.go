@@ -54,7 +54,6 @@ type AdminRequest struct {
 	Group    *groups.Request  `json:"group,omitempty"`
 
 	// DryRun runs the checks of a deletion or of a request about snapshots, and changes nothing.
-	// Older releases would ignore it, so it needs membership.CapDryRun.
 	DryRun bool `json:"dry_run,omitempty"`
 	// AfterClones makes the dry run of a deletion assume that the volume's clones are gone.
 	AfterClones bool `json:"after_clones,omitempty"`

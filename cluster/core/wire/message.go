@@ -30,7 +30,7 @@ type PeerMessage struct {
 	Passed        *PassedFrame
 	Fetch         *Fetch
 	Fetched       *Fetched
-	GroupOrder    *groups.Order // this and the following need membership.CapGroups
+	GroupOrder    *groups.Order
 	GroupReport   *groups.Report
 	History       *History // only for peers with Reads.History
 

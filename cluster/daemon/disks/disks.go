@@ -343,7 +343,7 @@ func (m *Manager) recover(x *local, o diskpolicy.Order) {
 		cfg.Identity = &o.Identity
 	}
 	cfg.HardDisk = m.isHardDisk(m.opt.Node.State().Disk(o.Identity.Disk))
-	cfg.Pacing = m.opt.Node.State().Has(membership.CapPacedDisks)
+	cfg.Pacing = true
 	cfg.Progress = m.replayProgress(x)
 	dev, path := x.dev, x.Path
 	m.wg.Go(func() {

@@ -23,7 +23,6 @@ type usageCount struct {
 	store.Usage
 	version  store.UsageVersion
 	hardDisk bool
-	pacing   bool
 }
 
 // A disk is counted each second, eagerLooks times, after its allocation has changed. Then the
@@ -36,7 +35,7 @@ const (
 
 // count runs in a goroutine that holds the disk.
 func (u *usage) count(d *store.Disk) {
-	c := &usageCount{d.Usage(), d.UsageVersion(), d.HardDisk(), d.PacingAllowed()}
+	c := &usageCount{d.Usage(), d.UsageVersion(), d.HardDisk()}
 	c.Pieces = c.Pieces[:min(len(c.Pieces), wire.PiecesMax)]
 	u.latest.Store(c)
 }
@@ -52,7 +51,7 @@ func (u *usage) due(allocatedMiB uint64) bool {
 }
 
 // refresh returns a disk's usage as last counted, or nil if the disk is not open. In the background
-// it counts again if that is due, and tells the disk about a new class or feature level.
+// it counts again if that is due, and tells the disk about a new class.
 func (m *Manager) refresh(x *local, s *membership.State, row *membership.Disk) *store.Usage {
 	if x.State != diskpolicy.Open {
 		return nil
@@ -62,15 +61,11 @@ func (m *Manager) refresh(x *local, s *membership.State, row *membership.Disk) *
 	hardDisk := m.isHardDisk(row)
 	latest := u.latest.Load()
 	outdated := u.due(s.UsedMiB(row.ID)) && !w.UsageIs(latest.version)
-	upgraded := s.Has(membership.CapPacedDisks) && !latest.pacing
-	if (outdated || upgraded || hardDisk != latest.hardDisk) && u.counting.CompareAndSwap(false, true) {
+	if (outdated || hardDisk != latest.hardDisk) && u.counting.CompareAndSwap(false, true) {
 		m.wg.Go(func() {
 			defer u.counting.Store(false)
 			w.Use(func(d *store.Disk) {
 				d.SetHardDisk(hardDisk)
-				if upgraded {
-					d.AllowPacing()
-				}
 				u.count(d)
 			})
 		})

@@ -18,7 +18,7 @@ func TestUpgradeFinishSaysWhatTheNewestLevelEnables(t *testing.T) {
 // A starting node has not reported its release yet, so it must not be listed as running the
 // previous one.
 func TestUpgradeStatusOfABootingNode(t *testing.T) {
-	const former = int(membership.CapFormat4) - 1
+	const former = membership.MaxFeatureLevel - 1
 	s := &report.LocalStatus{Status: &report.Status{Self: 1, Name: "prod", FeatureLevel: former, Nodes: []report.NodeStatus{
 		{ID: 1, Name: "n1", State: "up", Release: "2.0", MaxFeature: membership.MaxFeatureLevel},
 		{ID: 2, Name: "n2", State: "up", MaxFeature: former},
@@ -42,7 +42,8 @@ func TestUpgradeStatusOfABootingNode(t *testing.T) {
 		strings.Contains(m, "Upgrade node n3: install") {
 		t.Errorf("before finish:\n%s", m)
 	}
-	if !strings.Contains(out.String(), "large requests once") || strings.Contains(out.String(), "clade volume force") {
+	lists := func(level int) bool { return strings.Contains(out.String(), finishBrings[level][0]) }
+	if lists(former) || !lists(former+1) {
 		t.Errorf("the output lists the features of the wrong level:\n%s", out.String())
 	}
 }
