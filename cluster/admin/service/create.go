@@ -297,7 +297,7 @@ func mayHaveExtents(v *report.VolumeStatus, extentBytes uint64) bool {
 	if v.ExtentBytes >= extentBytes {
 		return v.ExtentBytes < extentBytes+uint64(layout.K)<<20
 	}
-	return v.ExtentBytes >= v.SizeBytes || v.Thin || v.ExtentBytes == 0 // an older node reports no size
+	return v.ExtentBytes >= v.SizeBytes || v.Thin
 }
 
 // checkSameOrigin returns an error unless a volume was created for the given snapshot, or for none

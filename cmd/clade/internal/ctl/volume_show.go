@@ -151,7 +151,7 @@ func printVolumeAccess(line fieldPrinter, s *report.LocalStatus, v *report.Volum
 	}
 	if v.Access == report.AccessOpen && !s.HasSAN() {
 		line("hosts", "none: NVMe/TCP hosts must be attached")
-	} else if v.Access != "" { // older nodes do not report it
+	} else {
 		line("hosts", "%s", accessText(v))
 	}
 	printSubsystems(line, v)
