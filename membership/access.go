@@ -100,9 +100,9 @@ func (c *VolumeAttach) needs() Capability {
 		return CapShared
 	}
 	if c.NVMe {
-		return CapNVMe
+		return capNVMe
 	}
-	return CapHosts
+	return capHosts
 }
 
 // Text names the volume and the hosts.
@@ -197,7 +197,7 @@ type VolumeDetach struct {
 // CommandType returns the tag on the wire.
 func (*VolumeDetach) CommandType() string { return "detach" }
 
-func (*VolumeDetach) needs() Capability { return CapHosts }
+func (*VolumeDetach) needs() Capability { return capHosts }
 
 // Text names the volume and the hosts.
 func (c *VolumeDetach) Text(s *State) string {

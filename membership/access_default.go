@@ -11,7 +11,7 @@ type SetDefaultAccess struct {
 // CommandType returns the tag on the wire.
 func (*SetDefaultAccess) CommandType() string { return "set_default_access" }
 
-func (*SetDefaultAccess) needs() Capability { return CapCreateOptions }
+func (*SetDefaultAccess) needs() Capability { return capCreateOptions }
 
 // Text is the command line.
 func (c *SetDefaultAccess) Text(*State) string {

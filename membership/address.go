@@ -32,7 +32,7 @@ func (s Slot) Minor() uint8 { return uint8(s) }
 // needs returns the capability without which a command cannot name the slot.
 func (s Slot) needs() Capability {
 	if s.ShelfIndex() > 0 {
-		return CapShelves
+		return capShelves
 	}
 	return capBase
 }

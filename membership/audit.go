@@ -12,10 +12,10 @@ type Note struct {
 // CommandType returns the tag on the wire.
 func (*Note) CommandType() string { return "note" }
 
-func (*Note) needs() Capability { return CapAuditLog }
+func (*Note) needs() Capability { return capAuditLog }
 
 func (c *Note) apply(s *State, _ Header) Result {
-	if !s.Has(CapAuditLog) || len(c.Text) > MaxNoteBytes {
+	if !s.Has(capAuditLog) || len(c.Text) > MaxNoteBytes {
 		return void("a note of %d bytes: %w", len(c.Text), ErrInvalid)
 	}
 	return Result{Note: c}

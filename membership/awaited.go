@@ -9,7 +9,7 @@ type AwaitNodes struct {
 // CommandType returns the tag on the wire.
 func (*AwaitNodes) CommandType() string { return "await_nodes" }
 
-func (*AwaitNodes) needs() Capability { return CapAwaitNodes }
+func (*AwaitNodes) needs() Capability { return capAwaitNodes }
 
 func (c *AwaitNodes) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {

@@ -12,7 +12,7 @@ import (
 // caredFor is backedUp at feature level 13, with one backup of each series.
 func caredFor(t *testing.T) *machine {
 	m := backedUp(t)
-	m.s.FeatureLevel = int(CapBackupCare)
+	m.s.FeatureLevel = int(capBackupCare)
 	m.backUp(0)
 	m.backUp(1)
 	return m

@@ -43,7 +43,7 @@ func (t *Groups) endSeries(s *State, chosen func(*Series) bool) {
 }
 
 func (b *Backups) addIdle(s *State, ended ...*Series) {
-	if !s.Has(CapBackupCare) || len(ended) == 0 {
+	if !s.Has(capBackupCare) || len(ended) == 0 {
 		return
 	}
 	idle := slices.Clone(b.Idle)
@@ -71,7 +71,7 @@ type DormantSchedule struct {
 
 // retireSubject precedes the deletion of a volume or group, while its name is still known.
 func (s *State) retireSubject(gone Subject) {
-	if !s.Has(CapBackupCare) {
+	if !s.Has(capBackupCare) {
 		return
 	}
 	b := s.Backups()

@@ -50,7 +50,7 @@ func (l Lanes) of(x *Series, kind RunKind) int {
 	switch {
 	case kind.backsUp():
 		return x.Lane
-	case kind == RunVerify && l.state.Has(CapBackupCare):
+	case kind == RunVerify && l.state.Has(capBackupCare):
 		return verifyLane
 	}
 	return 0
@@ -71,7 +71,7 @@ func (l Lanes) Next(x *Series, clock clustertime.Clock) RunKind {
 
 // rivals counts the other runs in the lane of a run.
 func (s *State) rivals(x *Series, kind RunKind, nowMs int64) int {
-	if s.Has(CapBackupCare) {
+	if s.Has(capBackupCare) {
 		lanes := s.Lanes(x.Repository, x.ID)
 		return lanes.runs[lanes.of(x, kind)]
 	}

@@ -4,20 +4,20 @@ package membership
 
 func backupLevel(usesNewField bool) Capability {
 	if usesNewField {
-		return CapBackupCare
+		return capBackupCare
 	}
-	return CapBackups
+	return capBackups
 }
 
-func (*BackupAcknowledge) needs() Capability { return CapBackupCare }
-func (*BackupAdmit) needs() Capability       { return CapBackupCare }
-func (*RepositoryCheck) needs() Capability   { return CapBackupCare }
+func (*BackupAcknowledge) needs() Capability { return capBackupCare }
+func (*BackupAdmit) needs() Capability       { return capBackupCare }
+func (*RepositoryCheck) needs() Capability   { return capBackupCare }
 
 func (c *BackupBegin) needs() Capability    { return backupLevel(c.RepositoryID != "") }
 func (c *BackupProgress) needs() Capability { return backupLevel(c.Waiting != "") }
 func (c *BackupRestore) needs() Capability {
 	if c.Group != "" {
-		return CapGroupRestore
+		return capGroupRestore
 	}
 	return backupLevel(c.Claim != nil && c.Claim.Waiting != "")
 }

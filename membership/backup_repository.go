@@ -40,7 +40,7 @@ func (s *State) Backups() *Backups { return &s.Groups.Backups }
 // backupCommand is a part of the commands about backups that no later level has extended.
 type backupCommand struct{}
 
-func (backupCommand) needs() Capability { return CapBackups }
+func (backupCommand) needs() Capability { return capBackups }
 
 // Repository is a bucket or a directory that holds backups.
 type Repository struct {

@@ -130,7 +130,7 @@ func (x *Series) restarted(s *State, timeMs int64) *Series {
 	next := &Series{ID: s.newSeriesID(x.SeriesKey, timeMs), SeriesKey: x.SeriesKey, Keep: x.Keep,
 		SeriesStart: x.SeriesStart,
 		SinceMs:     cmp.Or(x.Last.TimeMs, x.SinceMs), VerifiedMs: timeMs, Request: x.Request,
-		Restarted: s.Has(CapBackupCare)}
+		Restarted: s.Has(capBackupCare)}
 	if r := &next.Request; r.Open() && r.Delete != "" {
 		r.Ended = true
 		r.Error = "the series is no longer this cluster's, so nothing was deleted; see: clade events"

@@ -18,7 +18,7 @@ func backedUp(t *testing.T) *machine {
 	m := grouped(t)
 	add := &RepositorySet{Repository: Repository{Name: "nas", URL: "/nas", Secrets: RepositorySecrets{Key: "k"}}}
 	m.refuses(add, ErrFeature, "clade upgrade finish")
-	m.s.FeatureLevel = int(CapBackups)
+	m.s.FeatureLevel = int(capBackups)
 	m.must(1, add)
 	m.scheduleBackups(Subject{}, "", BackupKeep{Daily: 7})
 	return m
@@ -177,7 +177,7 @@ func TestSeriesFollowTheSchedules(t *testing.T) {
 func TestSchedulesSkipSnapshotViews(t *testing.T) {
 	m := backedUp(t)
 	m.must(1, &SetLabels{Vol: 3, Labels: Labels{LabelSnapshotView: "lab-vm"}})
-	for level, want := range map[Capability]bool{CapBackups: true, CapSnapshotRules: false} {
+	for level, want := range map[Capability]bool{capBackups: true, CapSnapshotRules: false} {
 		m.s.FeatureLevel = int(level)
 		if got := slices.Contains(m.s.Backups().Schedules[0].Subjects(m.s), Subject{Vol: 3}); got != want {
 			t.Errorf("at level %d, the view is selected: %t", level, got)

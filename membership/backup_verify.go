@@ -55,7 +55,7 @@ func (x *Series) VerifyOverdue(nowMs int64) bool {
 func (c *BackupEnd) endVerification(s *State, x *Series) {
 	x.VerifiedMs = c.TimeMs
 	x.Verified++
-	if !s.Has(CapBackupCare) {
+	if !s.Has(capBackupCare) {
 		if x.Failures == 0 { // the error of a backup is more important
 			x.Error = c.Error
 		}

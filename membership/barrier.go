@@ -7,7 +7,7 @@ type Barrier struct{}
 // CommandType returns the tag on the wire.
 func (*Barrier) CommandType() string { return "barrier" }
 
-func (*Barrier) needs() Capability { return CapBarrier }
+func (*Barrier) needs() Capability { return capBarrier }
 
 // Text is empty, which keeps the command out of the audit log.
 func (*Barrier) Text(*State) string { return "" }

@@ -102,9 +102,9 @@ func (s Space) UsableMiB(l raid.Layout, d FailureDomain) uint64 {
 // machineLimits returns the limits on the shards of an extent per machine that a placement tries
 // in turn. A volume whose failure domain is the node or the disk has no guarantee about machines,
 // but survives the failure of one if its shards are spread well. legacy is what the caller tries
-// below CapMachineSpread.
+// below capMachineSpread.
 func (s *State) machineLimits(d FailureDomain, width int, legacy []int) (limits []int) {
-	if !s.Has(CapMachineSpread) {
+	if !s.Has(capMachineSpread) {
 		return legacy
 	}
 	for n := 1; !d.SpansMachines() && n < width; n++ {
@@ -134,7 +134,7 @@ func (a allocation) extents() (n, shardMiB uint64) {
 // fits reports whether place would succeed if the last extent were as large as the others. Placing
 // a large volume just to find out would take too long.
 func (a allocation) fits(s *State) bool {
-	if !s.Has(CapFitPlacement) { // place may fail although there is enough space
+	if !s.Has(capFitPlacement) { // place may fail although there is enough space
 		_, err := a.place(s)
 		return err == nil
 	}
@@ -164,7 +164,7 @@ func (a allocation) place(s *State) ([]raid.Extent, error) {
 	}
 	r := placement.Request{Domain: a.domain.Kind(), Width: width, ShardMiB: make([]uint32, n),
 		PerMachine: s.machineLimits(a.domain, width, a.legacy), PerRack: Racks(s.Nodes).rackLimits(a.domain, width)}
-	if s.Has(CapFitPlacement) {
+	if s.Has(capFitPlacement) {
 		r.UnitMiB = shardMiB
 	}
 	for i := range n {

@@ -10,7 +10,7 @@ import (
 )
 
 // Each disk has a class, and each volume is stored on the disks of one class. This file has the
-// disks' side, and class_volume.go decides which disks a volume may use. Below CapClasses all
+// disks' side, and class_volume.go decides which disks a volume may use. Below capClasses all
 // classes are empty, and restrict nothing. docs/dev/classes.md states the rules P1 to P9.
 
 // DiskClass names a kind of disk. It is empty until the disk's node has detected it.
@@ -66,7 +66,7 @@ func (d Detection) valid() error {
 
 // At returns the part of d that may be proposed at a feature level.
 func (d Detection) At(level int) Detection {
-	if !CapClasses.At(level) {
+	if !capClasses.At(level) {
 		return Detection{}
 	}
 	return d
@@ -119,7 +119,7 @@ func (l Classes) common(disks raid.DiskSet) (class DiskClass) {
 // changed updates the volumes after disks have got a class, or have come or gone. It starts no
 // migration (P7).
 func (l Classes) changed(s *State) {
-	if !s.Has(CapClasses) {
+	if !s.Has(capClasses) {
 		return
 	}
 	names := l.Names()
@@ -150,12 +150,12 @@ func (c *DiskAdd) checkClass(s *State) error {
 
 func (c *DiskAdd) needs() Capability {
 	if c.Class != "" || c.Detected != (Detection{}) {
-		return CapClasses
+		return capClasses
 	}
 	return capBase
 }
 
-// detected gives a disk from before CapClasses its class. After that, only an operator changes the
+// detected gives a disk from before capClasses its class. After that, only an operator changes the
 // class, whatever the kernel reports (P1).
 func (d *Disk) detected(s *State) {
 	found := d.Hardware.Detected.Class
@@ -174,7 +174,7 @@ func (d *Disk) detected(s *State) {
 func (d *Disk) keepsOwnClass(s *State, old Disk) bool {
 	found := d.Hardware.Detected
 	differs := !found.Guessed && found.Class != old.Hardware.Detected.Class
-	return s.Has(CapOwnClass) && d.Class != "" && (d.Class != found.Class || differs)
+	return s.Has(capOwnClass) && d.Class != "" && (d.Class != found.Class || differs)
 }
 
 // lendSpace marks the shards that a replacement of another class has taken over as borrowed, so
@@ -212,7 +212,7 @@ type DiskSetClass struct {
 // CommandType returns the tag on the wire.
 func (*DiskSetClass) CommandType() string { return "disk_class" }
 
-func (*DiskSetClass) needs() Capability { return CapClasses }
+func (*DiskSetClass) needs() Capability { return capClasses }
 
 // Text is the command line.
 func (c *DiskSetClass) Text(*State) string {

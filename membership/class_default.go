@@ -28,7 +28,7 @@ type SetDefaultClass struct {
 // CommandType returns the tag on the wire.
 func (*SetDefaultClass) CommandType() string { return "set_default_class" }
 
-func (*SetDefaultClass) needs() Capability { return CapDefaultClass }
+func (*SetDefaultClass) needs() Capability { return capDefaultClass }
 
 // Text is the command line.
 func (c *SetDefaultClass) Text(*State) string {

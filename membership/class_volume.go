@@ -14,7 +14,7 @@ import (
 
 // VolumeClass is the class of disks on which a volume is stored.
 type VolumeClass struct {
-	// Name is empty until it is known: for a volume from before CapClasses, until all of its disks
+	// Name is empty until it is known: for a volume from before capClasses, until all of its disks
 	// have a class.
 	Name DiskClass `json:"name"`
 	// Named says that an operator has named the class, which then binds the volume. A class that
@@ -101,7 +101,7 @@ func (c *Choice) Tiers(s *State, disks raid.DiskSet) []raid.DiskSet {
 // Redundancy comes first, so the shard of a lost or detached disk may go anywhere (P5). So may a
 // shard that is outside its class already. A disk's replacement takes its shards in any case (P9).
 func (c *Choice) MayMigrate(s *State, from, to *Disk) bool {
-	replaces := from != nil && from.Replacement == to.ID && s.Has(CapOwnClass)
+	replaces := from != nil && from.Replacement == to.ID && s.Has(capOwnClass)
 	if c.Suits(to) > Forbidden || replaces {
 		return true
 	}
@@ -242,7 +242,7 @@ func (c *Create) chooseClass(s *State) {
 
 // classify completes the Choice of a volume that has just been placed.
 func (c *Create) classify(s *State, v *Volume) {
-	if !s.Has(CapClasses) {
+	if !s.Has(capClasses) {
 		return
 	}
 	v.Choice.Class = c.Class
@@ -264,7 +264,7 @@ func (c *VolumeMove) reclassify(s *State, w *Volume, old *Choice) {
 	x := &w.Choice
 	x.Class, x.Borrowed = old.Class, old.Borrowed
 	switch {
-	case !s.Has(CapClasses):
+	case !s.Has(capClasses):
 		return
 	case c.Undo && old.Moves:
 		x.Class = old.Former

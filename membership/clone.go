@@ -186,7 +186,7 @@ func (c *Clone) needs() Capability {
 	if c.Origin.Salvages != 0 {
 		return max(CapOriginSalvages, c.Volume.needs())
 	}
-	return max(CapClones, c.Volume.needs())
+	return max(capClones, c.Volume.needs())
 }
 
 // WithDefaults returns the description of a clone of a snapshot with the given size. What c leaves
@@ -267,7 +267,7 @@ type SkipVolumeID struct {
 // CommandType returns the tag on the wire.
 func (*SkipVolumeID) CommandType() string { return "skip_volume_id" }
 
-func (*SkipVolumeID) needs() Capability { return CapClones }
+func (*SkipVolumeID) needs() Capability { return capClones }
 
 func (c *SkipVolumeID) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {

@@ -29,7 +29,7 @@ func TestOnlyTheParentsOwnerCreatesAClone(t *testing.T) {
 	if m := servedAt(t, levelMoves); !errors.Is(m.apply(1, cloneCmd(m.s, 1, 8)).Err, ErrFeature) {
 		t.Error("a clone is created before the upgrade is finished")
 	}
-	m := servedAt(t, int(CapClones))
+	m := servedAt(t, int(capClones))
 	for what, change := range map[string]func(*Clone){
 		"a previous owner's": func(c *Clone) { c.Epoch-- },
 		"a smaller one":      func(c *Clone) { c.Volume.SizeBytes /= 2 },
@@ -55,7 +55,7 @@ func TestOnlyTheParentsOwnerCreatesAClone(t *testing.T) {
 }
 
 func TestALateCloneDoesNothing(t *testing.T) {
-	m := servedAt(t, int(CapClones))
+	m := servedAt(t, int(capClones))
 	late := cloneCmd(m.s, 1, 8)
 	skip := &SkipVolumeID{ID: late.ID}
 	m.must(1, skip)
@@ -65,7 +65,7 @@ func TestALateCloneDoesNothing(t *testing.T) {
 }
 
 func TestAParentOutlivesItsClones(t *testing.T) {
-	m := servedAt(t, int(CapClones))
+	m := servedAt(t, int(capClones))
 	a, b := m.clone(1, 8), m.clone(1, 9)
 	m.must(1, volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 1}))
 	remove := &Delete{Vol: 1, Epoch: 1, Ver: m.s.Volume(1).Data.Ver}
@@ -90,7 +90,7 @@ func TestAParentOutlivesItsClones(t *testing.T) {
 }
 
 func TestTheDepthOfClonesIsLimited(t *testing.T) {
-	m := servedAt(t, int(CapClones))
+	m := servedAt(t, int(capClones))
 	last := raid.VolumeID(1)
 	for i := range Slot(MaxAncestors) {
 		last = m.clone(last, 8+i)
@@ -107,8 +107,8 @@ func TestTheDepthOfClonesIsLimited(t *testing.T) {
 }
 
 func TestOnlyNewContentsGetPhysicalBlocksOf4KiB(t *testing.T) {
-	m := servedAt(t, int(CapPhysical4K)-1)
-	m.s.FeatureLevel = int(CapPhysical4K)
+	m := servedAt(t, int(capPhysical4K)-1)
+	m.s.FeatureLevel = int(capPhysical4K)
 	create := func(slot Slot, copyOf UUID, from raid.VolumeID) raid.VolumeID {
 		c := cloneCmd(m.s, 1, slot).Volume
 		c.CopyOf, c.CopyFrom = copyOf, from

@@ -82,7 +82,7 @@ func (c *DiskAttach) needs() Capability {
 		return CapDiskSwap
 	}
 	if c.Label != "" {
-		return CapAttachLabels
+		return capAttachLabels
 	}
 	return capBase
 }
@@ -106,7 +106,7 @@ func (c *DiskAttach) apply(s *State, h Header) Result {
 		return void("disk %d is open on node %q, which is up; detach it first: %w", d.ID, former.Name, ErrInUse)
 	}
 	admit := s.CheckDomains
-	if d.Node == 0 && len(s.Recoveries.Ancestors) > 0 && s.Has(CapFoundDisks) {
+	if d.Node == 0 && len(s.Recoveries.Ancestors) > 0 && s.Has(capFoundDisks) {
 		admit = s.admitFoundDisk
 	}
 	if d.Node != c.Node {
@@ -215,9 +215,9 @@ func (*DiskReplace) CommandType() string { return "disk_replace" }
 func (c *DiskReplace) needs() Capability {
 	switch {
 	case c.Detected != Detection{}:
-		return CapClasses
+		return capClasses
 	case len(c.GiveUp) > 0:
-		return CapGiveUp
+		return capGiveUp
 	}
 	return capBase
 }
@@ -326,7 +326,7 @@ func (c *DiskRemove) apply(s *State, h Header) Result {
 		return void("disk %d: %w", c.Disk, ErrNotFound)
 	}
 	for _, v := range s.Volumes {
-		if v.Uses(c.Disk) && s.Has(CapMigration) {
+		if v.Uses(c.Disk) && s.Has(capMigration) {
 			return void("disk %d holds shards of volume %q: %w; to migrate them to other disks first: "+
 				"clade disk evacuate %d", d.ID, v.Name, ErrInUse, d.ID)
 		} else if v.Uses(c.Disk) {

@@ -78,7 +78,7 @@ func (c *ClusterInit) apply(s *State, h Header) Result {
 	s.Nodes[0].Public = c.Public
 	s.Nodes[0].runsOn(s, c.Node.Machine)
 	// In an upgraded cluster the operator decides, because earlier choices of disks are unknown.
-	s.Moving.Rebalance = CapMigration.At(c.Feature)
+	s.Moving.Rebalance = capMigration.At(c.Feature)
 	s.Voters = Voters{Cur: []raid.NodeID{1}, LV: 1}
 	return Result{Node: 1}
 }
@@ -107,7 +107,7 @@ func (*NodeJoin) CommandType() string { return "node_join" }
 
 func (c *NodeJoin) needs() Capability {
 	if c.Rack != "" {
-		return CapRacks
+		return capRacks
 	}
 	if c.Public != (PublicKey{}) || c.Secret != (Hash{}) || c.NowMs != 0 {
 		return max(CapKeys, c.Node.Machine.needs())
@@ -193,7 +193,7 @@ func (c *NodeLeave) apply(s *State, h Header) Result {
 func (s *State) nodeUnused(n *Node) error {
 	for _, v := range s.Volumes {
 		for _, id := range s.DisksOf(n.ID) {
-			if v.Uses(id) && s.Has(CapMigration) {
+			if v.Uses(id) && s.Has(capMigration) {
 				return fmt.Errorf("disk %d of node %q holds shards of volume %q: %w; "+
 					"to migrate them to other nodes first: clade node retire %s",
 					id, n.Name, v.Name, ErrInUse, n.Name)
@@ -296,7 +296,7 @@ func (c *NodeBoot) apply(s *State, h Header) Result {
 // addressHolder returns the node that prevents n from starting at its address, or nil (A.10). A
 // node without a term may have moved too, and can say so only when it starts.
 func (c *NodeBoot) addressHolder(s *State, n *Node) *Node {
-	swaps := s.Has(CapAddressSwap)
+	swaps := s.Has(capAddressSwap)
 	if swaps && n.Addr == c.Info.Addr {
 		return nil
 	}
@@ -428,7 +428,7 @@ func (c *SetFeatureLevel) apply(s *State, h Header) Result {
 			return Result{Err: err}
 		}
 	}
-	if CapMachines.At(c.Level) && !s.Has(CapMachines) {
+	if capMachines.At(c.Level) && !s.Has(capMachines) {
 		c.raiseDomains(s)
 	}
 	was := s.FeatureLevel

@@ -123,15 +123,15 @@ func (c *VolumeCommand) needs() Capability {
 	case c.Kind == raid.CmdSalvaged || c.ParityFrom != 0 || c.Contradicted:
 		return CapSalvage
 	case c.Floor != raid.Floor{} || len(c.RewindTo) > 0:
-		return CapCommitFloors
+		return capCommitFloors
 	case c.Rewind:
-		return CapRewind
+		return capRewind
 	case c.Kind == raid.CmdLost || c.LostRows > 0:
-		return CapLostRows
+		return capLostRows
 	case len(c.Watermarks) > 0:
-		return CapWatermarks
+		return capWatermarks
 	case c.Kind >= raid.CmdCopied || c.Copied > 0 || c.Places != raid.Places{}:
-		return CapMigration
+		return capMigration
 	case c.Kind >= raid.CmdHistTrim || len(c.Begun) > 0:
 		return CapRecovery
 	}
@@ -162,7 +162,7 @@ func (c *VolumeCommand) apply(s *State, h Header) Result {
 		}
 		s.passOn(&w)
 	case raid.CmdActivate: // the other disks suffice
-		if s.Has(CapCommitFloors) {
+		if s.Has(capCommitFloors) {
 			s.Floor(c.Vol).MarkAbsent(v.Data, d)
 			d.Protect(v.Data)
 		}
@@ -211,7 +211,7 @@ func (s *State) passOn(w *Volume) {
 // staysWithOwner reports whether a volume that is released goes on with its owner, who knows most of what other disks have missed. One that was never active may
 // be cut off, and must not get it again and again; but after a failed exchange it has yet to try the former places.
 func (v *Volume) staysWithOwner(s *State) bool {
-	if !s.Has(CapMigration) { // as former releases decide
+	if !s.Has(capMigration) { // as former releases decide
 		return v.Grows() || len(v.Data.GoneForGood) > 0
 	}
 	return v.Data.Swapped ||
@@ -239,7 +239,7 @@ func (c *Handoff) needs() Capability {
 	case c.Temporary:
 		return CapTemporaryOwner
 	case c.Rest:
-		return CapSiteOff
+		return capSiteOff
 	}
 	return capBase
 }

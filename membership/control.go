@@ -10,8 +10,8 @@ import (
 
 // Bounds of the table of recent control requests (B: C20).
 const (
-	maxDedupe       = 4096  // before CapLargeDedupe
-	maxDedupeLater  = 16384 // before CapDedupeQuota
+	maxDedupe       = 4096  // before capLargeDedupe
+	maxDedupeLater  = 16384 // before capDedupeQuota
 	maxDedupeNow    = 65536
 	maxDedupePerMAC = 64
 	maxDedupeBusy   = 4096 // of one host for one volume: 50 requests a second
@@ -101,9 +101,9 @@ func (c *Control) apply(s *State, h Header) Result {
 func (s *State) remembers(mine, here int) bool {
 	all, each := maxDedupeNow, maxDedupeBusy
 	switch {
-	case !s.Has(CapLargeDedupe):
+	case !s.Has(capLargeDedupe):
 		return mine < maxDedupePerMAC && len(s.Dedupe) < maxDedupe
-	case !s.Has(CapDedupeQuota):
+	case !s.Has(capDedupeQuota):
 		all, each = maxDedupeLater, maxDedupePerMAC
 	}
 	return len(s.Dedupe) < all && (mine < maxDedupePerMAC || here < each && len(s.Dedupe) < all/2)

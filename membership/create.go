@@ -20,7 +20,7 @@ const (
 
 // windowBytes is how much an initiator should be able to keep in flight on each SAN path. Linux keeps at most defaultBufCount frames in flight to
 // each MAC (aoe_maxout), which is too little for disks and network, so a volume has several MACs. windowBytes and defaultMACsMax are part of feature
-// level CapMACs: all replicas must compute the same.
+// level capMACs: all replicas must compute the same.
 const (
 	windowBytes    = 2 << 20
 	defaultMACsMax = 8
@@ -68,7 +68,7 @@ type Create struct {
 // SetCopyOf sets CopyOf if the feature level allows it. At a lower level, the volume is closed to
 // hosts only once the copy has begun.
 func (c *Create) SetCopyOf(snapshot UUID, featureLevel int) {
-	if CapDiscardCopy.At(featureLevel) {
+	if capDiscardCopy.At(featureLevel) {
 		c.CopyOf = snapshot
 	}
 }
@@ -86,29 +86,29 @@ func (*Create) CommandType() string { return "create" }
 func (c *Create) needs() Capability {
 	switch {
 	case c.Identity.Physical4K:
-		return CapPhysical4K
+		return capPhysical4K
 	case c.NotStrict:
-		return CapStrict
+		return capStrict
 	case c.NVMe:
-		return CapNVMe
-	case c.Slot.needs() == CapShelves:
-		return CapShelves
+		return capNVMe
+	case c.Slot.needs() == capShelves:
+		return capShelves
 	case c.Class != VolumeClass{}:
-		return CapClasses
+		return capClasses
 	case len(c.Hosts) > 0, c.Open, len(c.Chosen) > 0, len(c.Labels) > 0:
-		return CapCreateOptions
+		return capCreateOptions
 	case c.Domain == DomainRack, c.DefaultRack:
-		return CapRacks
+		return capRacks
 	case c.CopyOf != UUID{}, c.CopyFrom != 0:
-		return CapDiscardCopy
+		return capDiscardCopy
 	case c.Thin:
-		return CapSnapshots
+		return capSnapshots
 	case c.Nobody:
-		return CapHosts
+		return capHosts
 	case c.Domain == DomainMachine:
-		return CapMachines
+		return capMachines
 	case c.Identity.MACs > 0: // even 1 needs the field, which older binaries do not know
-		return CapMACs
+		return capMACs
 	}
 	return capBase
 }
@@ -230,10 +230,10 @@ func (c *Create) validate(s *State) error {
 	if err := c.Valid(); err != nil {
 		return err
 	}
-	if c.Thin && !s.Has(CapSnapshots) || c.Domain == DomainMachine && !s.Has(CapMachines) ||
-		c.Domain == DomainRack && !s.Has(CapRacks) ||
-		c.CopyOf != (UUID{}) && !s.Has(CapDiscardCopy) ||
-		c.needs() == CapCreateOptions && !s.Has(CapCreateOptions) {
+	if (c.Thin && !s.Has(capSnapshots)) || (c.Domain == DomainMachine && !s.Has(capMachines)) ||
+		(c.Domain == DomainRack && !s.Has(capRacks)) ||
+		(c.CopyOf != (UUID{}) && !s.Has(capDiscardCopy)) ||
+		(c.needs() == capCreateOptions && !s.Has(capCreateOptions)) {
 		return FitsLevel(c, s.FeatureLevel)
 	}
 	if len(s.Shelves.Further) == 0 && len(s.Volumes) >= SlotsPerShelf {
@@ -285,7 +285,7 @@ func (c *Create) identity(s *State, id raid.VolumeID, disks []raid.Member) Ident
 	out.BufCount = cmp.Or(out.BufCount, defaultBufCount)
 	if out.MACs == 0 && macsScarce(s.Volumes) {
 		out.MACs = 1
-	} else if out.MACs == 0 && s.Has(CapMACs) {
+	} else if out.MACs == 0 && s.Has(capMACs) {
 		out.MACs = usualMACs(s, out.BufCount, disks)
 	}
 	return out
@@ -295,7 +295,7 @@ func (c *Create) identity(s *State, id raid.VolumeID, disks []raid.Member) Ident
 // formatted. Smaller ones do no harm, so a copy from an unknown source gets those.
 func (c *Create) physical4K(s *State) bool {
 	if c.CopyOf == (UUID{}) {
-		return s.Has(CapPhysical4K)
+		return s.Has(capPhysical4K)
 	}
 	source := s.Volume(c.CopyFrom)
 	return source != nil && source.Identity.Physical4K
@@ -305,7 +305,7 @@ func (c *Create) physical4K(s *State) bool {
 // rotation for each window of writes, so their volumes get the largest default window.
 func usualMACs(s *State, bufCount uint16, disks []raid.Member) uint8 {
 	hard := func(m raid.Member) bool { return s.Disk(m.Disk).IsHardDisk() }
-	if s.Has(CapHardDiskMACs) && slices.ContainsFunc(disks, hard) {
+	if s.Has(capHardDiskMACs) && slices.ContainsFunc(disks, hard) {
 		return defaultMACsMax
 	}
 	return uint8(min(max(windowBytes/(int(bufCount)*int(s.SectorCount)*raid.SectorBytes), 1), defaultMACsMax))
@@ -320,7 +320,7 @@ type Widen struct {
 // CommandType returns the tag on the wire.
 func (*Widen) CommandType() string { return "widen" }
 
-func (*Widen) needs() Capability { return CapMACs }
+func (*Widen) needs() Capability { return capMACs }
 
 func (c *Widen) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)

@@ -55,7 +55,7 @@ func TestADrainedNodeDoesNotStopProvisioning(t *testing.T) {
 
 func TestAccessOfANewVolume(t *testing.T) {
 	web, stranger := aoe.MAC{2, 0, 0, 0, 0, 1}, aoe.MAC{2, 0, 0, 0, 0, 2}
-	m := newClusterAt(t, int(CapCreateOptions), 3, 1)
+	m := newClusterAt(t, int(capCreateOptions), 3, 1)
 	m.must(1, &HostAdd{Name: "web", MACs: []aoe.MAC{web}})
 	for i, c := range []struct {
 		name          string

@@ -14,7 +14,7 @@ type SetAutoDefragment struct {
 // CommandType returns the tag on the wire.
 func (*SetAutoDefragment) CommandType() string { return "set_auto_defragment" }
 
-func (*SetAutoDefragment) needs() Capability { return CapDefragment }
+func (*SetAutoDefragment) needs() Capability { return capDefragment }
 
 // Text is the command line.
 func (c *SetAutoDefragment) Text(*State) string {
@@ -33,7 +33,7 @@ func (c *SetAutoDefragment) apply(s *State, _ Header) Result {
 }
 
 // AutoDefragments reports whether volumes on hard disks are defragmented without a request.
-func (s *State) AutoDefragments() bool { return s.Has(CapDefragment) && !s.Defaults.ManualDefragment }
+func (s *State) AutoDefragments() bool { return s.Has(capDefragment) && !s.Defaults.ManualDefragment }
 
 // AutoDefragments reports whether that applies to this volume. On SSDs, it would double the wear
 // for little gain.

@@ -41,7 +41,7 @@ type DiskIdentify struct {
 // CommandType returns the tag on the wire.
 func (*DiskIdentify) CommandType() string { return "disk_identify" }
 
-func (*DiskIdentify) needs() Capability { return CapDiskHardware }
+func (*DiskIdentify) needs() Capability { return capDiskHardware }
 
 func (c *DiskIdentify) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)

@@ -7,7 +7,7 @@ import (
 )
 
 func TestHardwareStaysWithItsDrive(t *testing.T) {
-	m := newClusterAt(t, int(CapDiskHardware), 2, 2)
+	m := newClusterAt(t, int(capDiskHardware), 2, 2)
 	identify := func(gen uint64, serial string) error {
 		return m.apply(1, &DiskIdentify{Disk: 1, Gen: gen, Hardware: Hardware{Serial: serial}}).Err
 	}

@@ -28,7 +28,7 @@ type DiskRepaired struct {
 // CommandType returns the tag on the wire.
 func (*DiskRepaired) CommandType() string { return "disk_repaired" }
 
-func (*DiskRepaired) needs() Capability { return CapRepairCounts }
+func (*DiskRepaired) needs() Capability { return capRepairCounts }
 
 func (c *DiskRepaired) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)
@@ -59,7 +59,7 @@ type DiskDismiss struct {
 // CommandType returns the tag on the wire.
 func (*DiskDismiss) CommandType() string { return "disk_dismiss" }
 
-func (*DiskDismiss) needs() Capability { return CapRepairCounts }
+func (*DiskDismiss) needs() Capability { return capRepairCounts }
 
 func (c *DiskDismiss) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)

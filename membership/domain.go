@@ -101,7 +101,7 @@ func (c *Create) domain(s *State) FailureDomain {
 	if c.Domain != "" {
 		return c.Domain
 	}
-	if !s.Has(CapMachines) {
+	if !s.Has(capMachines) {
 		return DomainNode
 	}
 	nodes := nodesWith(s.Disks, c.offered(s))
@@ -119,7 +119,7 @@ func (c *Create) domain(s *State) FailureDomain {
 }
 
 // raiseDomains upgrades volumes of earlier releases to DomainMachine when the cluster reaches
-// CapMachines. No node has reported its machine yet, so the guarantee holds.
+// capMachines. No node has reported its machine yet, so the guarantee holds.
 func (*SetFeatureLevel) raiseDomains(s *State) {
 	for _, v := range s.Volumes {
 		if v.Domain == DomainNode {
@@ -206,9 +206,9 @@ func (*SetDomain) CommandType() string { return "set_domain" }
 
 func (c *SetDomain) needs() Capability {
 	if c.Domain == DomainRack || c.Was == DomainRack {
-		return CapRacks
+		return capRacks
 	}
-	return CapMachines
+	return capMachines
 }
 
 // Text names the volume and the domain.
@@ -219,7 +219,7 @@ func (c *SetDomain) Text(s *State) string {
 func (c *SetDomain) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case !s.Has(CapMachines):
+	case !s.Has(capMachines):
 		return void("set_domain: %w", ErrNotRelease)
 	case !s.Has(c.needs()):
 		return Result{Err: FitsLevel(c, s.FeatureLevel)}
@@ -248,9 +248,9 @@ func (c *SetDomain) apply(s *State, _ Header) Result {
 }
 
 // legacyLimits returns the limit on shards per machine with which a volume grows below
-// CapMachineSpread: new extents are no more crowded than the existing ones.
+// capMachineSpread: new extents are no more crowded than the existing ones.
 func (v *Volume) legacyLimits(s *State) []int {
-	if v.Domain != DomainNode || s.Has(CapMachineSpread) || !Machines(s.Nodes).Shared() {
+	if v.Domain != DomainNode || s.Has(capMachineSpread) || !Machines(s.Nodes).Shared() {
 		return nil
 	}
 	return []int{v.Concentration(s, DomainMachine).Shards}

@@ -42,7 +42,7 @@ func (c *SetDraining) mark(s *State, nodes ...*Node) {
 	for _, n := range nodes {
 		if !c.On {
 			n.Drains &= kept
-		} else if s.Has(CapDrainScopes) {
+		} else if s.Has(capDrainScopes) {
 			n.Drains |= scope
 		}
 		n.Draining = c.On || n.Drains != 0

@@ -10,7 +10,7 @@ func TestEndingADrainKeepsNarrowerOnes(t *testing.T) {
 	commands := map[string]SetDraining{
 		"n1": {Node: 1}, "n2": {Node: 2}, "machine": {Node: 1, Machine: true}, "rack": {Node: 1, Rack: true},
 	}
-	const level = int(CapDrainScopes)
+	const level = int(capDrainScopes)
 	for _, c := range []struct {
 		level          int
 		steps, drained string

@@ -14,7 +14,7 @@ func (a *allocation) chooseFrom(s *State, allowed raid.DiskSet) {
 	space := s.Space()
 	disks := allowed.And(s.Eligible(BlocksExtents))
 	a.disks = space.Only(disks)
-	if !s.Has(CapDrainedPlacement) || a.domain == DomainDisk {
+	if !s.Has(capDrainedPlacement) || a.domain == DomainDisk {
 		return
 	}
 	usable := allowed.And(s.Eligible(BlocksExtents&^NodeDraining | NodeLeaving))

@@ -39,12 +39,12 @@ type NodeDuties struct {
 // CommandType returns the tag on the wire.
 func (*NodeDuties) CommandType() string { return "node_duties" }
 
-func (*NodeDuties) needs() Capability { return CapDuties }
+func (*NodeDuties) needs() Capability { return capDuties }
 
 // Due reports whether the command would change the state.
 func (c *NodeDuties) Due(s *State) bool {
 	n := s.Node(c.Node)
-	return s.Has(CapDuties) && n != nil && n.Held && n.Term == c.Term &&
+	return s.Has(capDuties) && n != nil && n.Held && n.Term == c.Term &&
 		(n.Duties != c.Duties || n.LostDuties&c.Declined != 0)
 }
 

@@ -3,7 +3,7 @@ package membership
 import "testing"
 
 func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
-	m := newClusterAt(t, int(CapDuties), 3, 1)
+	m := newClusterAt(t, int(capDuties), 3, 1)
 	name := m.s.Node(3).Name
 	node := func() *Node { return m.s.NodeNamed(name) }
 	record := func(duties, declined, wantLost Duties) {
@@ -18,7 +18,7 @@ func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
 	}
 	replace := func(key byte) {
 		node().Held = false
-		join := NodeJoin{Name: name, Public: PublicKey{key}, Node: infoAt(3, int(CapDuties))}
+		join := NodeJoin{Name: name, Public: PublicKey{key}, Node: infoAt(3, int(capDuties))}
 		m.must(1, &NodeReplace{Old: NodeTerm{node().ID, node().Term}, Join: join})
 	}
 	m.must(1, &NodeDuties{Node: 99, Duties: AllDuties}) // a removed node
@@ -30,7 +30,7 @@ func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
 	record(0, 0, DutyAlerts|DutyMetrics)
 	record(0, DutyMetrics, DutyAlerts)
 	record(DutyAlerts, 0, 0)
-	f := &Recovery{Cluster: UUID{0xEE}, Nodes: []RecoveryNode{{Name: name, Info: infoAt(3, int(CapDuties))}}}
+	f := &Recovery{Cluster: UUID{0xEE}, Nodes: []RecoveryNode{{Name: name, Info: infoAt(3, int(capDuties))}}}
 	if lost := mustRecover(t, m.s, f).Nodes[0].LostDuties; lost != DutyAlerts {
 		t.Errorf("a recovered node may have lost %v", lost.Keys())
 	}
@@ -38,7 +38,7 @@ func TestADutyStaysLostUntilItIsRestoredOrDeclined(t *testing.T) {
 
 // An earlier release would stop at the unknown command.
 func TestADutyIsNotRecordedBeforeTheUpgradeIsFinished(t *testing.T) {
-	m := newClusterAt(t, int(CapDuties)-1, 3, 1)
+	m := newClusterAt(t, int(capDuties)-1, 3, 1)
 	c := &NodeDuties{Node: 3, Term: m.s.Node(3).Term, Duties: DutyAlerts}
 	if m.rejects(c, ErrFeature); c.Due(m.s) {
 		t.Error("the command would be proposed")

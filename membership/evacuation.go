@@ -13,7 +13,7 @@ type Moving struct {
 	Fast      bool `json:"fast,omitempty"`    // migrations are not throttled, until they have ended
 	Rebalance bool `json:"spread,omitempty"`  // automatic rebalancing is on
 
-	Priority raid.RebuildPriority `json:"priority,omitempty"` // CapRebuildPriority
+	Priority raid.RebuildPriority `json:"priority,omitempty"` // capRebuildPriority
 
 	Declined bool `json:"declined,omitempty"` // an operator turned rebalancing off: do not suggest it
 	Now      bool `json:"now,omitempty"`      // rebalance without waiting for more disks, until done
@@ -66,7 +66,7 @@ type DiskEvacuate struct {
 // CommandType returns the tag on the wire.
 func (*DiskEvacuate) CommandType() string { return "disk_empty" }
 
-func (*DiskEvacuate) needs() Capability { return CapMigration }
+func (*DiskEvacuate) needs() Capability { return capMigration }
 
 func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	d, err := s.attached(c, c.Disk, c.Gen)
@@ -88,7 +88,7 @@ func (c *DiskEvacuate) apply(s *State, _ Header) Result {
 	}
 	d.startEvacuation(s)
 	d.Evacuating, d.Replacement, d.Removes = true, c.Replacement, c.Remove
-	if replacement != nil && s.Has(CapClasses) && !s.DiskInUse(replacement.ID) && !replacement.keepsOwnClass(s, *d) {
+	if replacement != nil && s.Has(capClasses) && !s.DiskInUse(replacement.ID) && !replacement.keepsOwnClass(s, *d) {
 		replacement.inheritClass(*d)
 		Classes(s.Disks).changed(s)
 	}
@@ -112,12 +112,12 @@ type NodeRetire struct {
 // CommandType returns the tag on the wire.
 func (*NodeRetire) CommandType() string { return "node_retire" }
 
-func (*NodeRetire) needs() Capability { return CapMigration }
+func (*NodeRetire) needs() Capability { return capMigration }
 
 func (c *NodeRetire) apply(s *State, _ Header) Result {
 	n := s.Node(c.Node)
 	switch {
-	case !s.Has(CapMigration):
+	case !s.Has(capMigration):
 		return void("node_retire: %w", ErrNotRelease)
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
@@ -148,10 +148,10 @@ type SetMoving struct {
 // CommandType returns the tag on the wire.
 func (*SetMoving) CommandType() string { return "set_moving" }
 
-func (*SetMoving) needs() Capability { return CapMigration }
+func (*SetMoving) needs() Capability { return capMigration }
 
 func (c *SetMoving) apply(s *State, _ Header) Result {
-	if !s.Has(CapMigration) {
+	if !s.Has(capMigration) {
 		return void("set_moving: %w", ErrNotRelease)
 	}
 	m := &s.Moving
@@ -199,12 +199,12 @@ type MovesDone struct {
 // CommandType returns the tag on the wire.
 func (*MovesDone) CommandType() string { return "moves_done" }
 
-func (*MovesDone) needs() Capability { return CapMigration }
+func (*MovesDone) needs() Capability { return capMigration }
 
 func (c *MovesDone) apply(s *State, h Header) Result {
 	m, d, back, n, v := &s.Moving, s.Disk(c.Disk), s.Disk(c.Back), s.Node(c.Node), s.Volume(c.Vol)
 	switch {
-	case !s.Has(CapMigration):
+	case !s.Has(capMigration):
 		return void("moves_done: %w", ErrNotRelease)
 	case d != nil && d.Evacuating && d.Removes:
 		gone := Gone{Disk: d.ID, Label: d.Label, Node: fmt.Sprint(d.Node)} // the command removes the row

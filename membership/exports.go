@@ -67,7 +67,7 @@ type ExportSnapshot struct {
 // CommandType returns the tag on the wire.
 func (*ExportSnapshot) CommandType() string { return "show" }
 
-func (c *ExportSnapshot) needs() Capability { return max(CapSnapshots, c.Slot.needs()) }
+func (c *ExportSnapshot) needs() Capability { return max(capSnapshots, c.Slot.needs()) }
 
 // check returns why the command would have no effect.
 func (c *ExportSnapshot) check(s *State) error {
@@ -131,7 +131,7 @@ type UnexportSnapshot struct {
 // CommandType returns the tag on the wire.
 func (*UnexportSnapshot) CommandType() string { return "hide" }
 
-func (*UnexportSnapshot) needs() Capability { return CapSnapshots }
+func (*UnexportSnapshot) needs() Capability { return capSnapshots }
 
 func (c *UnexportSnapshot) apply(s *State, _ Header) Result {
 	v, this := s.Volume(c.Vol), func(x Export) bool { return x.ID == c.ID }

@@ -10,7 +10,7 @@ import (
 
 // extentsGoal is the number of extents above which a volume gets larger ones. Takeovers, plans and
 // metadata backups take time for each extent, so their number must not grow with the capacity. It
-// is part of feature level CapLargeExtents: all replicas must compute the same.
+// is part of feature level capLargeExtents: all replicas must compute the same.
 const extentsGoal = 1 << 12
 
 // enlarge chooses the size of the new extents of a volume that will have allocated totalBytes.
@@ -19,7 +19,7 @@ func (a *allocation) enlarge(s *State, totalBytes uint64) {
 	for totalBytes>>20 > extentsGoal*mib && mib <= MaxExtentMiB/2 {
 		mib *= 2
 	}
-	if s.Has(CapLargeExtents) && totalBytes>>20 > extentsGoal*DefaultExtentMiB {
+	if s.Has(capLargeExtents) && totalBytes>>20 > extentsGoal*DefaultExtentMiB {
 		a.extentMiB, a.largeMiB = DefaultExtentMiB, mib
 	}
 }
@@ -120,9 +120,9 @@ func (a allocation) checkCapacity(s *State) error {
 }
 
 // LayoutShardsMax limits the shards of a new layout, because the state lists each of them until the
-// cutover. From CapLargeExtents on, it allows the widest layout for extentsGoal extents.
+// cutover. From capLargeExtents on, it allows the widest layout for extentsGoal extents.
 func LayoutShardsMax(featureLevel int) int {
-	if CapLargeExtents.At(featureLevel) {
+	if capLargeExtents.At(featureLevel) {
 		return extentsGoal * raid.ShardsMax
 	}
 	return 1 << 16

@@ -15,113 +15,102 @@ const (
 // that level, and never changes once it is released.
 type Capability int
 
-// The capabilities, by level.
+// The capabilities, by level. Up to MinServingLevel, only those are exported that other packages
+// need while a cluster is outdated, or to recognize a node that was reverted.
 const (
 	capBase Capability = MinFeatureLevel
 
-	CapGiveUp       Capability = 2 // DiskReplace.GiveUp, Volume.GivenUp
-	CapAttachLabels Capability = 2 // DiskAttach.Label
+	capGiveUp       Capability = 2 // DiskReplace.GiveUp, Volume.GivenUp
+	capAttachLabels Capability = 2 // DiskAttach.Label
 
-	CapGrow   Capability = 3 // Grow, Grown, Volume.Growth
-	CapSpares Capability = 3 // UseSpare, Disk.Former
+	capGrow   Capability = 3 // Grow, Grown, Volume.Growth
+	capSpares Capability = 3 // UseSpare, Disk.Former
 
-	CapFitPlacement Capability = 4 // failure domains are ranked by how many shards fit in them
-	CapGrowFrom     Capability = 5 // Grow.FromBytes
-	CapMACs         Capability = 6 // Identity.MACs, Widen
+	capFitPlacement Capability = 4 // failure domains are ranked by how many shards fit in them
+	capGrowFrom     Capability = 5 // Grow.FromBytes
+	capMACs         Capability = 6 // Identity.MACs, Widen
 
 	CapKeys        Capability = 7 // nodes are known by their public keys, and join by invitation
-	CapTokens      Capability = 7 // tokens of the admin API
-	CapAuditLog    Capability = 7 // Note
+	capTokens      Capability = 7 // tokens of the admin API
+	capAuditLog    Capability = 7 // Note
 	CapRecovery    Capability = 7 // on-disk in-sync lists, Force, orphaned data
-	CapSiteOff     Capability = 7 // Handoff.Rest
-	CapPassFrames  Capability = 7 // during a handoff, the old owner forwards frames to the new one
-	CapLargeDedupe Capability = 7 // a larger table of recent control requests
+	capSiteOff     Capability = 7 // Handoff.Rest
+	capLargeDedupe Capability = 7 // a larger table of recent control requests
 
-	CapFormat3       Capability = 8 // disk format 3
-	CapDatedLists    Capability = 8 // the number of an on-disk in-sync list tells its age
-	CapRepairCounts  Capability = 8 // Disk.Repairs
-	CapDedupeQuota   Capability = 8 // each host has a quota in the table of control requests
-	CapRecoveryIndex Capability = 8 // Recoveries.LastApplied
+	capFormat3       Capability = 8 // disk format 3
+	capRepairCounts  Capability = 8 // Disk.Repairs
+	capDedupeQuota   Capability = 8 // each host has a quota in the table of control requests
+	capRecoveryIndex Capability = 8 // Recoveries.LastApplied
 
-	CapFormat4     Capability = 9 // disk format 4
-	CapMigration   Capability = 9 // shards move between disks, and volumes change their layout
-	CapPlacedLists Capability = 9 // an on-disk in-sync list says where the shards are
-	CapSnapshots   Capability = 9 // snapshots and thin volumes
-	CapMachines    Capability = 9 // Node.Machine, DomainMachine
-	CapHosts       Capability = 9 // hosts and attachments
-	CapLimits      Capability = 9 // QoS limits
+	capFormat4   Capability = 9 // disk format 4
+	capMigration Capability = 9 // shards move between disks, and volumes change their layout
+	capSnapshots Capability = 9 // snapshots and thin volumes
+	capMachines  Capability = 9 // Node.Machine, DomainMachine
+	capHosts     Capability = 9 // hosts and attachments
+	capLimits    Capability = 9 // QoS limits
 
-	CapDiscardCopy     Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
-	CapMachineSpread   Capability = 10 // every placement spreads an extent's shards over machines
-	CapRemoteFormat    Capability = 10 // a node can have another one format a device
-	CapRename          Capability = 10 // VolumeRename
-	CapRebuildPriority Capability = 10 // SetRebuildPriority
-	CapReplication     Capability = 10 // ReplicationEdit, State.Replication, roles in block maps
-	CapLabels          Capability = 10 // SetLabels, Volume.Labels
-	CapBarrier         Capability = 10 // Barrier
-	CapClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin
+	capDiscardCopy     Capability = 10 // unfinished copies can be discarded, and scheduled snapshots kept
+	capMachineSpread   Capability = 10 // every placement spreads an extent's shards over machines
+	capRename          Capability = 10 // VolumeRename
+	capRebuildPriority Capability = 10 // SetRebuildPriority
+	capReplication     Capability = 10 // ReplicationEdit, State.Replication, roles in block maps
+	capLabels          Capability = 10 // SetLabels, Volume.Labels
+	capBarrier         Capability = 10 // Barrier
+	capClones          Capability = 10 // Clone, Flatten, Flattened, SkipVolumeID, Volume.Origin
 
-	CapEvents           Capability = 11 // a node sends its events to the others, at any level of the cluster
-	CapDiskHardware     Capability = 11 // DiskIdentify, Disk.Hardware
-	CapCreateOptions    Capability = 11 // Create.Hosts, Create.Open, Create.Chosen, SetDefaultAccess
-	CapDrainedPlacement Capability = 11 // new extents go to drained nodes if they have to
-	CapDryRun           Capability = 11 // owners honor the dry run of a request about snapshots
-	CapBackgroundFetch  Capability = 11 // a clone tells its parent which reads no host waits for
-	CapUninvite         Capability = 11 // NodeUninvite
-	CapFollowPrimary    Capability = 11 // replicas follow the name and labels of their primary
-	CapShelves          Capability = 11 // further shelves, and up to 4,096 volumes
-	CapClasses          Capability = 11 // disks and volumes have a class
-	CapRacks            Capability = 11 // machines have a rack, which is a failure domain
-	CapGroups           Capability = 11 // volume groups and their snapshot sets
+	capDiskHardware     Capability = 11 // DiskIdentify, Disk.Hardware
+	capCreateOptions    Capability = 11 // Create.Hosts, Create.Open, Create.Chosen, SetDefaultAccess
+	capDrainedPlacement Capability = 11 // new extents go to drained nodes if they have to
+	capUninvite         Capability = 11 // NodeUninvite
+	capFollowPrimary    Capability = 11 // replicas follow the name and labels of their primary
+	capShelves          Capability = 11 // further shelves, and up to 4,096 volumes
+	capClasses          Capability = 11 // disks and volumes have a class
+	capRacks            Capability = 11 // machines have a rack, which is a failure domain
+	capGroups           Capability = 11 // volume groups and their snapshot sets
 
-	CapRackTolerance Capability = 12 // Node.NeedsRack, Choice.SurvivedRack
-	CapJumboFrames   Capability = 12 // SetJumboFrames
-	CapOwnClass      Capability = 12 // a replacement of another kind keeps its class
-	CapDefaultClass  Capability = 12 // SetDefaultClass
-	CapEndedLinks    Capability = 12 // Replication.Ended
-	CapRegroup       Capability = 12 // ReplicationEdit.Members
-	CapLostRows      Capability = 12 // raid.CmdLost
-	CapWatermarks    Capability = 12 // raid.Watermark
-	CapRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
-	CapLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
-	CapHardDiskMACs  Capability = 12 // volumes on hard disks get more MACs
-	CapGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
-	CapCreateDryRun  Capability = 12 // nodes can check a Create without proposing it
-	CapRewind        Capability = 12 // Force.Rewind
-	CapBackups       Capability = 12 // Groups.Backups, SetBackup
-	CapFoundDisks    Capability = 12 // a disk that a recovery has missed may return beside other shards
-	CapNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
+	capRackTolerance Capability = 12 // Node.NeedsRack, Choice.SurvivedRack
+	capJumboFrames   Capability = 12 // SetJumboFrames
+	capOwnClass      Capability = 12 // a replacement of another kind keeps its class
+	capDefaultClass  Capability = 12 // SetDefaultClass
+	capEndedLinks    Capability = 12 // Replication.Ended
+	capRegroup       Capability = 12 // ReplicationEdit.Members
+	capLostRows      Capability = 12 // raid.CmdLost
+	capWatermarks    Capability = 12 // raid.Watermark
+	capRooms         Capability = 12 // State.Rooms, PreferRack, SetWinner
+	capLargeExtents  Capability = 12 // volumes above 4 TiB get larger extents
+	capHardDiskMACs  Capability = 12 // volumes on hard disks get more MACs
+	capGrowOnMissing Capability = 12 // a pool also grows on its disks that a recovery has not found
+	capRewind        Capability = 12 // Force.Rewind
+	capBackups       Capability = 12 // Groups.Backups, SetBackup
+	capFoundDisks    Capability = 12 // a disk that a recovery has missed may return beside other shards
+	capNVMe          Capability = 12 // Host.NVMe, VolumeAttach.NVMe, NodeListeners
 
-	CapJoinSecret  Capability = 13 // Invite.Reusable
-	CapDrainScopes Capability = 13 // Node.Drains
-	CapMoveRecords Capability = 13 // block maps move a block in several commits
-	CapDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
-	CapPhysical4K  Capability = 13 // Identity.Physical4K
-	CapStrict      Capability = 13 // SetStrict, SetDefaultStrict, Create.NotStrict
-	CapOldKeys     Capability = 13 // Host.OldKeys, HostAdd.Revoke
-	CapRewindPins  Capability = 13 // a rewind pins the origin of a flattened clone again
-	CapBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
+	capJoinSecret  Capability = 13 // Invite.Reusable
+	capDrainScopes Capability = 13 // Node.Drains
+	capDefragment  Capability = 13 // volumes are defragmented; SetAutoDefragment
+	capPhysical4K  Capability = 13 // Identity.Physical4K
+	capStrict      Capability = 13 // SetStrict, SetDefaultStrict, Create.NotStrict
+	capOldKeys     Capability = 13 // Host.OldKeys, HostAdd.Revoke
+	capRewindPins  Capability = 13 // a rewind pins the origin of a flattened clone again
+	capBackupCare  Capability = 13 // idle series, lanes, start times, ids and checks of repositories
 
-	CapPacedDisks Capability = 14 // raid.TraitPaced
+	capGrowSeparating Capability = 14 // a pool grows before its volume has reached its failure domain
 
-	CapGrowSeparating Capability = 14 // a pool grows before its volume has reached its failure domain
+	capReservations Capability = 14 // Reserve, ClearReservation, Rollback.Demotes, Access.Reservation
 
-	CapReservations Capability = 14 // Reserve, ClearReservation, Rollback.Demotes, Access.Reservation
+	capStopWait     Capability = 14 // NodeStop, Node.Stop
+	capGroupRestore Capability = 14 // BackupRestore.Group
+	capKeyExpiry    Capability = 14 // HostKeysExpire
+	CapReplace      Capability = 14 // NodeReplace, Node.Blocked, SetDraining.Stopping
+	capAwaitNodes   Capability = 14 // AwaitNodes
+	capAddressSwap  Capability = 14 // NodeBoot may take the address of a node that is down
+	capMounted      Capability = 14 // the commands that implement Mount; Fingerprints
 
-	CapStopWait       Capability = 14 // NodeStop, Node.Stop
-	CapNamedListeners Capability = 14 // config.toml may have host names in nvme.listen
-	CapGroupRestore   Capability = 14 // BackupRestore.Group
-	CapKeyExpiry      Capability = 14 // HostKeysExpire
-	CapReplace        Capability = 14 // NodeReplace, Node.Blocked, SetDraining.Stopping
-	CapAwaitNodes     Capability = 14 // AwaitNodes
-	CapAddressSwap    Capability = 14 // NodeBoot may take the address of a node that is down
-	CapMounted        Capability = 14 // the commands that implement Mount; Fingerprints
-
-	CapCommitFloors  Capability = 15 // Raft records the volumes' commit points
+	capCommitFloors  Capability = 15 // Raft records the volumes' commit points
 	CapHistories     Capability = 15 // nodes compare their committed histories
-	CapFenceEvidence Capability = 15 // reservations remember preempted hosts; corrections to Replace
-	CapFenceTokens   Capability = 15 // tokens that are limited to fencing
-	CapDuties        Capability = 15 // nodes record which optional services they run
+	capFenceEvidence Capability = 15 // reservations remember preempted hosts; corrections to Replace
+	capFenceTokens   Capability = 15 // tokens that are limited to fencing
+	capDuties        Capability = 15 // nodes record which optional services they run
 
 	CapFormerHosts Capability = 16 // Access.Former
 	CapSalvage     Capability = 16 // raid.Volume.Salvage
@@ -162,9 +151,9 @@ func (s *State) Has(c Capability) bool { return c.At(s.FeatureLevel) }
 // be downgraded.
 func (s *State) DiskFormat() uint32 {
 	switch {
-	case s.Has(CapFormat4):
+	case s.Has(capFormat4):
 		return 4
-	case s.Has(CapFormat3):
+	case s.Has(capFormat3):
 		return 3
 	}
 	return 2

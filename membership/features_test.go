@@ -11,13 +11,13 @@ import (
 
 // The feature levels at which tests create clusters.
 const (
-	levelGrow    = int(CapGrow)
-	levelRoom    = int(CapFitPlacement)
-	levelFrom    = int(CapGrowFrom)
-	levelMACs    = int(CapMACs)
+	levelGrow    = int(capGrow)
+	levelRoom    = int(capFitPlacement)
+	levelFrom    = int(capGrowFrom)
+	levelMACs    = int(capMACs)
 	levelTrust   = int(CapKeys)
-	levelFormat3 = int(CapFormat3)
-	levelMoves   = int(CapMigration)
+	levelFormat3 = int(capFormat3)
+	levelMoves   = int(capMigration)
 )
 
 // fieldsOf calls tell with the JSON name and value of each field of a command, or just of the field

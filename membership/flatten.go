@@ -17,7 +17,7 @@ type Flatten struct {
 // CommandType returns the tag on the wire.
 func (*Flatten) CommandType() string { return "flatten" }
 
-func (*Flatten) needs() Capability { return CapClones }
+func (*Flatten) needs() Capability { return capClones }
 
 func (c *Flatten) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
@@ -48,7 +48,7 @@ type Flattened struct {
 // CommandType returns the tag on the wire.
 func (*Flattened) CommandType() string { return "flattened" }
 
-func (*Flattened) needs() Capability { return CapClones }
+func (*Flattened) needs() Capability { return capClones }
 
 func (c *Flattened) apply(s *State, _ Header) Result {
 	v, err := s.volumeAt(c.Vol, c.Epoch)
@@ -74,7 +74,7 @@ func (s *State) originForRewind(v *Volume, salvage bool) *Origin {
 		return v.Origin
 	}
 	flattened := v.Origin != nil && !v.Origin.Pins()
-	if !flattened || s.Volume(v.Origin.Parent) == nil || !s.Has(CapRewindPins) {
+	if !flattened || s.Volume(v.Origin.Parent) == nil || !s.Has(capRewindPins) {
 		return v.Origin
 	}
 	o := *v.Origin

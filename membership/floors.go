@@ -57,7 +57,7 @@ func (*RaiseFloors) CommandType() string { return "floors" }
 // IsRaiseFloors reports whether an encoded command is a RaiseFloors, without decoding it.
 func IsRaiseFloors(data []byte) bool { return bytes.HasPrefix(data, []byte(`{"v":1,"type":"floors",`)) }
 
-func (*RaiseFloors) needs() Capability { return CapCommitFloors }
+func (*RaiseFloors) needs() Capability { return capCommitFloors }
 
 func (c *RaiseFloors) apply(s *State, h Header) Result {
 	if !s.Has(c.needs()) {

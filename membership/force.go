@@ -27,7 +27,7 @@ func (*Force) CommandType() string { return "force" }
 
 func (c *Force) needs() Capability {
 	if len(c.Rewind) > 0 {
-		return CapRewind
+		return capRewind
 	}
 	return CapRecovery
 }

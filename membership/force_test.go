@@ -101,10 +101,10 @@ func TestARewindPinsTheOriginOfAFlattenedCloneAgain(t *testing.T) {
 		level  Capability
 		want   OriginState
 	}{
-		"flattened":          {&Origin{Parent: 1, State: Independent}, CapRewindPins, Flattening},
-		"linked":             {&Origin{Parent: 1, State: Linked}, CapRewindPins, Linked},
-		"its parent is gone": {&Origin{Parent: 9, State: Independent}, CapRewindPins, Independent},
-		"during an upgrade":  {&Origin{Parent: 1, State: Independent}, CapRewind, Independent},
+		"flattened":          {&Origin{Parent: 1, State: Independent}, capRewindPins, Flattening},
+		"linked":             {&Origin{Parent: 1, State: Linked}, capRewindPins, Linked},
+		"its parent is gone": {&Origin{Parent: 9, State: Independent}, capRewindPins, Independent},
+		"during an upgrade":  {&Origin{Parent: 1, State: Independent}, capRewind, Independent},
 	} {
 		m := mapped(t)
 		m.mustDo(raid.VolumeCommand{Kind: raid.CmdStale, Disk: 3, S: 9})

@@ -15,7 +15,7 @@ type RecordFork struct {
 // CommandType returns the tag on the wire.
 func (*RecordFork) CommandType() string { return "fork" }
 
-func (*RecordFork) needs() Capability { return CapCommitFloors }
+func (*RecordFork) needs() Capability { return capCommitFloors }
 
 // Pending reports whether the fork is neither recorded nor resolved.
 func (c *RecordFork) Pending(s *State) bool {
@@ -56,7 +56,7 @@ func (c *KeepSide) needs() Capability {
 	if c.Salvage {
 		return CapSalvage
 	}
-	return CapCommitFloors
+	return capCommitFloors
 }
 
 // Text names the volume, and the data that it keeps or discards.

@@ -25,7 +25,7 @@ func (m *machine) continueOn(end raid.Seq, disks ...raid.DiskID) {
 }
 
 func TestOnlyThePresentOwnerRaisesAFloor(t *testing.T) {
-	m := servedAt(t, int(CapCommitFloors))
+	m := servedAt(t, int(capCommitFloors))
 	m.must(1, floorOf(1, 1, 4))
 	m.must(1, floorOf(1, 1, 5))
 	m.must(1, floorOf(1, 1, 3))
@@ -54,7 +54,7 @@ func TestOnlyThePresentOwnerRaisesAFloor(t *testing.T) {
 }
 
 func TestOnlyThePresentTakeoverRaisesAFloorOfTheLastEpoch(t *testing.T) {
-	m := servedAt(t, int(CapCommitFloors))
+	m := servedAt(t, int(capCommitFloors))
 	v := m.s.Volume(1).Data
 	v.Active, v.Epoch = false, 3
 	for i, c := range []struct{ floor, takeover raid.Epoch }{{1, 3}, {1, 0}, {1, 2}, {2, 3}} {
@@ -77,7 +77,7 @@ func TestTheLargestFloorsFitACommand(t *testing.T) {
 
 // The history was cut at level 14, and the newer disk returns two epochs after the upgrade.
 func TestAForkIsRecordedUntilAnOperatorDecides(t *testing.T) {
-	m := servedAt(t, int(CapCommitFloors)-1)
+	m := servedAt(t, int(capCommitFloors)-1)
 	m.continueOn(5, 1, 2)
 	m.continueOn(20, 1, 2)
 	fork := &RecordFork{Vol: 1, Fork: raid.Fork{Disk: 3, Epoch: 1, Commit: 6}}
@@ -124,7 +124,7 @@ func TestAForkIsRecordedUntilAnOperatorDecides(t *testing.T) {
 }
 
 func TestADiskThatAnOperatorHasDiscardedStopsNothing(t *testing.T) {
-	for _, level := range []int{int(CapCommitFloors) - 1, int(CapCommitFloors)} {
+	for _, level := range []int{int(capCommitFloors) - 1, int(capCommitFloors)} {
 		m := servedAt(t, level)
 		m.must(1, &Force{Vol: 1, Epoch: 1, Ver: m.s.Volume(1).Data.Ver, Gone: raid.DiskSet{2, 3}})
 		m.continueOn(5, 1)
@@ -135,7 +135,7 @@ func TestADiskThatAnOperatorHasDiscardedStopsNothing(t *testing.T) {
 }
 
 func TestAReleaseRecordsTheFinalFloor(t *testing.T) {
-	m, floor := servedAt(t, int(CapCommitFloors)-1), raid.Floor{Epoch: 1, Steps: 2}
+	m, floor := servedAt(t, int(capCommitFloors)-1), raid.Floor{Epoch: 1, Steps: 2}
 	release := volCmd(raid.VolumeCommand{Kind: raid.CmdRelease, Vol: 1, Epoch: 1, Floor: floor})
 	for _, c := range []*VolumeCommand{release, volCmd(raid.VolumeCommand{RewindTo: raid.DiskSet{1}})} {
 		if FitsLevel(c, m.s.FeatureLevel) == nil {
@@ -151,7 +151,7 @@ func TestAReleaseRecordsTheFinalFloor(t *testing.T) {
 // The old data of a flattened clone still refers to its parent.
 func TestOnlyARewindPinsTheParentAgain(t *testing.T) {
 	for _, rewind := range []raid.DiskSet{nil, {1, 2}} {
-		m := servedAt(t, int(CapCommitFloors))
+		m := servedAt(t, int(capCommitFloors))
 		v := m.s.Volume(1)
 		v.Origin, v.Data.Fork.Disk = &Origin{Parent: 1, State: Independent}, 3
 		m.must(1, &KeepSide{Vol: 1, LastActive: 1, Fork: v.Data.Fork, Rewind: rewind})

@@ -262,7 +262,7 @@ type GroupCreate struct {
 // CommandType returns the tag on the wire.
 func (*GroupCreate) CommandType() string { return "group_create" }
 
-func (*GroupCreate) needs() Capability { return CapGroups }
+func (*GroupCreate) needs() Capability { return capGroups }
 
 // Text is the command line.
 func (c *GroupCreate) Text(s *State) string {
@@ -299,7 +299,7 @@ type GroupAdd struct {
 // CommandType returns the tag on the wire.
 func (*GroupAdd) CommandType() string { return "group_add" }
 
-func (*GroupAdd) needs() Capability { return CapGroups }
+func (*GroupAdd) needs() Capability { return capGroups }
 
 // Text is the command line.
 func (c *GroupAdd) Text(s *State) string {
@@ -329,7 +329,7 @@ type GroupRemove struct {
 // CommandType returns the tag on the wire.
 func (*GroupRemove) CommandType() string { return "group_remove" }
 
-func (*GroupRemove) needs() Capability { return CapGroups }
+func (*GroupRemove) needs() Capability { return capGroups }
 
 // Text is the command line.
 func (c *GroupRemove) Text(s *State) string {
@@ -378,7 +378,7 @@ type GroupDelete struct {
 // CommandType returns the tag on the wire.
 func (*GroupDelete) CommandType() string { return "group_delete" }
 
-func (*GroupDelete) needs() Capability { return CapGroups }
+func (*GroupDelete) needs() Capability { return capGroups }
 
 // Text is the command line.
 func (c *GroupDelete) Text(s *State) string { return "group delete " + s.Groups.Name(c.Group) }
@@ -417,7 +417,7 @@ type GroupSchedule struct {
 // CommandType returns the tag on the wire.
 func (*GroupSchedule) CommandType() string { return "group_schedule" }
 
-func (c *GroupSchedule) needs() Capability { return max(CapGroups, c.Schedule.Needs()) }
+func (c *GroupSchedule) needs() Capability { return max(capGroups, c.Schedule.Needs()) }
 
 // Text is the command line.
 func (c *GroupSchedule) Text(s *State) string {

@@ -38,7 +38,7 @@ type GroupRollback struct {
 // CommandType returns the tag on the wire.
 func (*GroupRollback) CommandType() string { return "group_rollback" }
 
-func (*GroupRollback) needs() Capability { return CapGroups }
+func (*GroupRollback) needs() Capability { return capGroups }
 
 // Check returns the group, or why it cannot be rolled back now. It ignores Version.
 func (c *GroupRollback) Check(s *State) (*Group, error) {
@@ -115,7 +115,7 @@ type MemberRolledBack struct {
 // CommandType returns the tag on the wire.
 func (*MemberRolledBack) CommandType() string { return "member_rolled_back" }
 
-func (*MemberRolledBack) needs() Capability { return CapGroups }
+func (*MemberRolledBack) needs() Capability { return capGroups }
 
 func (c *MemberRolledBack) apply(s *State, _ Header) Result {
 	g := s.Groups.Of(c.Vol)
@@ -150,7 +150,7 @@ type MemberClone struct {
 func (*GroupClone) CommandType() string { return "group_clone" }
 
 func (c *GroupClone) needs() Capability {
-	level := CapGroups
+	level := capGroups
 	for i := range c.Clones {
 		level = max(level, c.Clones[i].Volume.needs())
 	}

@@ -309,7 +309,7 @@ var ErrTaking = fmt.Errorf("%w by another group snapshot that is being taken; tr
 // CommandType returns the tag on the wire.
 func (*SetBegin) CommandType() string { return "set_begin" }
 
-func (*SetBegin) needs() Capability { return CapGroups }
+func (*SetBegin) needs() Capability { return capGroups }
 
 // Check returns the volumes of the set, or why it cannot begin now.
 func (c *SetBegin) Check(s *State) ([]raid.VolumeID, error) {
@@ -396,7 +396,7 @@ type SealedMember struct {
 // CommandType returns the tag on the wire.
 func (*SetCommit) CommandType() string { return "set_commit" }
 
-func (*SetCommit) needs() Capability { return CapGroups }
+func (*SetCommit) needs() Capability { return capGroups }
 
 func (c *SetCommit) apply(s *State, _ Header) Result {
 	t := &s.Groups
@@ -432,7 +432,7 @@ type SetAbort struct {
 // CommandType returns the tag on the wire.
 func (*SetAbort) CommandType() string { return "set_abort" }
 
-func (*SetAbort) needs() Capability { return CapGroups }
+func (*SetAbort) needs() Capability { return capGroups }
 
 func (c *SetAbort) apply(s *State, _ Header) Result {
 	if s.Groups.Begun(c.Set) == nil {
@@ -450,7 +450,7 @@ type SetDelete struct {
 // CommandType returns the tag on the wire.
 func (*SetDelete) CommandType() string { return "set_delete" }
 
-func (*SetDelete) needs() Capability { return CapGroups }
+func (*SetDelete) needs() Capability { return capGroups }
 
 // Text is the command line.
 func (c *SetDelete) Text(s *State) string {
@@ -495,7 +495,7 @@ type SetLose struct {
 // CommandType returns the tag on the wire.
 func (*SetLose) CommandType() string { return "set_lose" }
 
-func (*SetLose) needs() Capability { return CapGroups }
+func (*SetLose) needs() Capability { return capGroups }
 
 func (c *SetLose) apply(s *State, _ Header) Result {
 	if _, err := s.Groups.ready(c.Set); err != nil {

@@ -13,7 +13,7 @@ import (
 
 // grouped returns a cluster with the thin volumes 1 to 3, of which 1 and 2 form group 1.
 func grouped(t *testing.T) *machine {
-	m := newClusterAt(t, int(CapGroups), 3, 1)
+	m := newClusterAt(t, int(capGroups), 3, 1)
 	for slot := range Slot(3) {
 		c := createCmd(slot, 2, 1, 64)
 		c.Name, c.Thin = fmt.Sprint("v", slot+1), true
@@ -67,7 +67,7 @@ func cloneGroup(set SetID) *GroupClone {
 }
 
 func TestGroupCommandsCheckTheirInput(t *testing.T) {
-	servedAt(t, int(CapClones)).refuses(&GroupCreate{Name: "vm"}, ErrFeature, "clade upgrade finish")
+	servedAt(t, int(capClones)).refuses(&GroupCreate{Name: "vm"}, ErrFeature, "clade upgrade finish")
 	m := grouped(t)
 	m.refuses(&GroupCreate{Name: "vm"}, ErrExists, "vm")
 	m.refuses(&GroupCreate{Name: "a@b"}, ErrInvalid, "letters")

@@ -114,7 +114,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 	d.Epoch, d.Active = e, false
 	d.Ver++
 	came := raid.Epoch(0)
-	if s.Has(CapMigration) {
+	if s.Has(capMigration) {
 		v.advanceMigration(s, d, handed)
 		came = e
 		if v.ShrinkStage() == ShrinkKnown {
@@ -136,7 +136,7 @@ func (s *State) nextEpoch(v *Volume, e raid.Epoch, handed bool) *raid.Volume {
 func (v *Volume) ActivatedBytes() uint64 { return cmp.Or(v.GrownFromBytes, v.SizeBytes()) }
 
 // takeIn gives d, a copy of the volume's data, the extents and the size of its Growth. came is the
-// epoch with which new disks come, from CapMigration on.
+// epoch with which new disks come, from capMigration on.
 func (v *Volume) takeIn(d *raid.Volume, came raid.Epoch) {
 	g := v.Growth
 	var late raid.DiskSet
@@ -193,9 +193,9 @@ func (*Grow) CommandType() string { return "grow" }
 
 func (c *Grow) needs() Capability {
 	if c.FromBytes != 0 {
-		return CapGrowFrom
+		return capGrowFrom
 	}
-	return CapGrow
+	return capGrow
 }
 
 func (c *Grow) apply(s *State, h Header) Result {
@@ -312,7 +312,7 @@ type Grown struct {
 // CommandType returns the tag on the wire.
 func (*Grown) CommandType() string { return "grown" }
 
-func (*Grown) needs() Capability { return CapGrow }
+func (*Grown) needs() Capability { return capGrow }
 
 func (c *Grown) apply(s *State, h Header) Result {
 	v, d := s.Volume(c.Vol), s.Disk(c.Disk)

@@ -106,12 +106,12 @@ func (*HostAdd) CommandType() string { return "host_add" }
 
 func (c *HostAdd) needs() Capability {
 	if c.Revoke {
-		return CapOldKeys
+		return capOldKeys
 	}
 	if c.NVMe != (NVMeLogin{}) || c.Seen != 0 {
-		return CapNVMe
+		return capNVMe
 	}
-	return CapHosts
+	return capHosts
 }
 
 // Text names the host and its addresses.
@@ -230,7 +230,7 @@ type HostRemove struct {
 // CommandType returns the tag on the wire.
 func (*HostRemove) CommandType() string { return "host_remove" }
 
-func (*HostRemove) needs() Capability { return CapHosts }
+func (*HostRemove) needs() Capability { return capHosts }
 
 // Text names the host.
 func (c *HostRemove) Text(*State) string { return "host remove " + c.Name }

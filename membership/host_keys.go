@@ -24,7 +24,7 @@ func (h *Host) OldKeysFor(attached *Host) []OldKey {
 
 // retireKey sets the old keys of h, which replaces was. was may be nil.
 func (c *HostAdd) retireKey(s *State, was, h *Host) {
-	if was == nil || !s.Has(CapOldKeys) {
+	if was == nil || !s.Has(capOldKeys) {
 		return
 	}
 	if c.Revoke {
@@ -50,7 +50,7 @@ type HostKeysExpire struct {
 // CommandType returns the tag on the wire.
 func (*HostKeysExpire) CommandType() string { return "host_keys_expire" }
 
-func (*HostKeysExpire) needs() Capability { return CapKeyExpiry }
+func (*HostKeysExpire) needs() Capability { return capKeyExpiry }
 
 func (c *HostKeysExpire) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {

@@ -22,7 +22,7 @@ func TestWhichOldKeysStayValid(t *testing.T) {
 	if err := m.apply(1, &HostAdd{Name: "z", NVMe: loginZ, Revoke: true}).Err; !errors.Is(err, ErrFeature) {
 		t.Fatal(err)
 	}
-	m.s.FeatureLevel = int(CapOldKeys)
+	m.s.FeatureLevel = int(capOldKeys)
 	replace("b", false, "a")
 	replace("b", false, "a")
 	replace("a", false, "b")
@@ -37,7 +37,7 @@ func TestWhichOldKeysStayValid(t *testing.T) {
 
 func TestALateExpirySparesAKeyThatWasReplacedSince(t *testing.T) {
 	m := withNVMe(t)
-	m.s.FeatureLevel = int(CapKeyExpiry)
+	m.s.FeatureLevel = int(capKeyExpiry)
 	replace := func(key string) *HostKeysExpire {
 		m.must(1, &HostAdd{Name: "z", NVMe: NVMeLogin{NQN: "nqn.z", Key: key}, Replace: true})
 		return &HostKeysExpire{Name: "z", LoginIndex: m.s.Hosts.Named("z").LoginIndex}

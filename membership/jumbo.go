@@ -16,7 +16,7 @@ type SetJumboFrames struct {
 // CommandType returns the tag on the wire.
 func (*SetJumboFrames) CommandType() string { return "set_jumbo_frames" }
 
-func (*SetJumboFrames) needs() Capability { return CapJumboFrames }
+func (*SetJumboFrames) needs() Capability { return capJumboFrames }
 
 // Text is the command line.
 func (c *SetJumboFrames) Text(*State) string {

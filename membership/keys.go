@@ -105,7 +105,7 @@ func (c *NodeInvite) needs() Capability {
 	case c.Initial || c.Used:
 		return CapInitialInvite
 	case c.Reusable:
-		return CapJoinSecret
+		return capJoinSecret
 	}
 	return CapKeys
 }
@@ -144,7 +144,7 @@ type NodeUninvite struct {
 // CommandType returns the tag on the wire.
 func (*NodeUninvite) CommandType() string { return "node_uninvite" }
 
-func (*NodeUninvite) needs() Capability { return CapUninvite }
+func (*NodeUninvite) needs() Capability { return capUninvite }
 
 func (c *NodeUninvite) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {

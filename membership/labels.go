@@ -62,7 +62,7 @@ type SetLabels struct {
 // CommandType returns the tag on the wire.
 func (*SetLabels) CommandType() string { return "labels" }
 
-func (*SetLabels) needs() Capability { return CapLabels }
+func (*SetLabels) needs() Capability { return capLabels }
 
 // Text names the volume and the labels.
 func (c *SetLabels) Text(s *State) string {

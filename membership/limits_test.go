@@ -27,12 +27,12 @@ func TestLargeVolumesGetLargeExtents(t *testing.T) {
 		extentMiB uint32
 		want      int
 	}{
-		{CapLargeExtents, 4 * tib, 0, 4096},
-		{CapLargeExtents, 4*tib + 1, 0, 2049},
-		{CapLargeExtents, 100 * tib, 0, 3200},
-		{CapLargeExtents, 300 * tib, 0, 2400},
-		{CapLargeExtents, 5 * tib, 1024, 5120},
-		{CapLargeExtents - 1, 5 * tib, 0, 5120},
+		{capLargeExtents, 4 * tib, 0, 4096},
+		{capLargeExtents, 4*tib + 1, 0, 2049},
+		{capLargeExtents, 100 * tib, 0, 3200},
+		{capLargeExtents, 300 * tib, 0, 2400},
+		{capLargeExtents, 5 * tib, 1024, 5120},
+		{capLargeExtents - 1, 5 * tib, 0, 5120},
 	} {
 		m, create := largeCluster(t, int(c.level)), createCmd(1, 2, 1, c.sizeMiB)
 		create.ExtentMiB = c.extentMiB
@@ -156,7 +156,7 @@ func TestVolumesOnHardDisksGetALargerWindow(t *testing.T) {
 		level Capability
 		class DiskClass
 		want  uint8
-	}{{CapHardDiskMACs, ClassHDD, 8}, {CapHardDiskMACs, ClassSSD, 4}, {CapHardDiskMACs - 1, ClassHDD, 4}} {
+	}{{capHardDiskMACs, ClassHDD, 8}, {capHardDiskMACs, ClassSSD, 4}, {capHardDiskMACs - 1, ClassHDD, 4}} {
 		m := newClusterAt(t, int(c.level), 3, 1)
 		m.s.SectorCount = JumboSectors
 		for i := range m.s.Disks {

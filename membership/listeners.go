@@ -42,12 +42,12 @@ type NodeListeners struct {
 // CommandType returns the tag on the wire.
 func (*NodeListeners) CommandType() string { return "node_listeners" }
 
-func (*NodeListeners) needs() Capability { return CapNVMe }
+func (*NodeListeners) needs() Capability { return capNVMe }
 
 // Due reports whether the command would change the state.
 func (c *NodeListeners) Due(s *State) bool {
 	n := s.Node(c.Node)
-	return s.Has(CapNVMe) && n != nil && n.Held && n.Term == c.Term && n.NVMe != c.NVMe
+	return s.Has(capNVMe) && n != nil && n.Held && n.Term == c.Term && n.NVMe != c.NVMe
 }
 
 func (c *NodeListeners) apply(s *State, _ Header) Result {

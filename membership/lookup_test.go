@@ -225,7 +225,7 @@ func TestWhenAVolumeIsDefragmented(t *testing.T) {
 	expect(t, "on a hard disk", m.vol().AutoDefragments(m.s), true)
 	m.s.Defaults.ManualDefragment = true
 	expect(t, "when that is turned off", m.vol().AutoDefragments(m.s), false)
-	expect(t, "during an upgrade", tokenState(int(CapDefragment)-1).AutoDefragments(), false)
+	expect(t, "during an upgrade", tokenState(int(capDefragment)-1).AutoDefragments(), false)
 	for want, state := range map[string]func(*Volume){
 		"":                                     func(*Volume) {},
 		"the volume has lost blocks":           func(v *Volume) { v.Data.LostRows = 1 },

@@ -29,7 +29,7 @@ func (m Machine) Valid() error {
 
 func (m Machine) needs() Capability {
 	if m != (Machine{}) {
-		return CapMachines
+		return capMachines
 	}
 	return capBase
 }
@@ -43,7 +43,7 @@ func (c *NodeBoot) needs() Capability {
 
 // At returns the part of i that may be proposed at a feature level.
 func (i NodeInfo) At(level int) NodeInfo {
-	if !CapMachines.At(level) {
+	if !capMachines.At(level) {
 		i.Machine = Machine{}
 	}
 	return i
@@ -135,12 +135,12 @@ type NodeMachine struct {
 // CommandType returns the tag on the wire.
 func (*NodeMachine) CommandType() string { return "node_machine" }
 
-func (*NodeMachine) needs() Capability { return CapMachines }
+func (*NodeMachine) needs() Capability { return capMachines }
 
 func (c *NodeMachine) apply(s *State, _ Header) Result {
 	n := s.Node(c.Node)
 	switch {
-	case !s.Has(CapMachines):
+	case !s.Has(capMachines):
 		return void("node_machine: %w", ErrNotRelease)
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
@@ -157,7 +157,7 @@ func (c *NodeMachine) apply(s *State, _ Header) Result {
 // Due reports whether the command would change the state.
 func (c *NodeMachine) Due(s *State) bool {
 	n := s.Node(c.Node)
-	return s.Has(CapMachines) && n != nil && n.Held && n.Term == c.Term && !n.knows(c.Machine)
+	return s.Has(capMachines) && n != nil && n.Held && n.Term == c.Term && !n.knows(c.Machine)
 }
 
 // knows reports whether m would not change the node's machine. Only root can query the firmware, so
@@ -166,7 +166,7 @@ func (n *Node) knows(m Machine) bool { return n.Machine == m || (m == (Machine{}
 
 // runsOn records the machine of node n, a row of s.
 func (n *Node) runsOn(s *State, m Machine) {
-	if !s.Has(CapMachines) || n.knows(m) {
+	if !s.Has(capMachines) || n.knows(m) {
 		return
 	}
 	was := *n
@@ -217,9 +217,9 @@ func (c *SetDraining) needs() Capability {
 	case c.Stopping:
 		return CapReplace
 	case c.Rack:
-		return CapRacks
+		return capRacks
 	case c.Machine:
-		return CapMachines
+		return capMachines
 	}
 	return capBase
 }
@@ -229,9 +229,9 @@ func (c *SetDraining) needs() Capability {
 func (c *SetDraining) applyToAll(s *State) Result {
 	nodes := Machines(s.Nodes).With(c.Node)
 	switch {
-	case c.Rack && !s.Has(CapRacks):
+	case c.Rack && !s.Has(capRacks):
 		return Result{Err: FitsLevel(c, s.FeatureLevel)}
-	case !s.Has(CapMachines):
+	case !s.Has(capMachines):
 		return void("set_draining of a machine: %w", ErrNotRelease)
 	case c.Rack:
 		nodes = Racks(s.Nodes).With(c.Node)

@@ -81,12 +81,12 @@ type ShardMove struct {
 // CommandType returns the tag on the wire.
 func (*Move) CommandType() string { return "move" }
 
-func (*Move) needs() Capability { return CapMigration }
+func (*Move) needs() Capability { return capMigration }
 
 func (c *Move) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case !s.Has(CapMigration): // the same error as from binaries that do not know the command
+	case !s.Has(capMigration): // the same error as from binaries that do not know the command
 		return void("move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
@@ -414,12 +414,12 @@ type MoveDrop struct {
 // CommandType returns the tag on the wire.
 func (*MoveDrop) CommandType() string { return "move_drop" }
 
-func (*MoveDrop) needs() Capability { return CapMigration }
+func (*MoveDrop) needs() Capability { return capMigration }
 
 func (c *MoveDrop) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case !s.Has(CapMigration):
+	case !s.Has(capMigration):
 		return void("move_drop: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)

@@ -87,15 +87,15 @@ func (*VolumeMove) CommandType() string { return "volume_move" }
 
 func (c *VolumeMove) needs() Capability {
 	if c.Class != "" {
-		return CapClasses
+		return capClasses
 	}
-	return CapMigration
+	return capMigration
 }
 
 func (c *VolumeMove) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case !s.Has(CapMigration):
+	case !s.Has(capMigration):
 		return void("volume_move: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)

@@ -52,7 +52,7 @@ func (f Fingerprints) admit(h Hash) error {
 func recordJoinSecret(s *State, secret Hash) {
 	c := &s.Credentials
 	first := !c.JoinSecret().Reusable && len(s.Recoveries.Ancestors) == 0
-	if s.Has(CapMounted) && (first || len(c.JoinSecrets) > 0) {
+	if s.Has(capMounted) && (first || len(c.JoinSecrets) > 0) {
 		c.JoinSecrets = c.JoinSecrets.with(secret)
 	}
 }
@@ -73,7 +73,7 @@ type MountJoinSecret struct {
 // CommandType returns the tag on the wire.
 func (*MountJoinSecret) CommandType() string { return "mount_join_secret" }
 
-func (*MountJoinSecret) needs() Capability { return CapMounted }
+func (*MountJoinSecret) needs() Capability { return capMounted }
 
 // Due implements Mount.
 func (c *MountJoinSecret) Due(have *Credentials) (bool, error) {
@@ -113,7 +113,7 @@ type MountToken struct {
 // CommandType returns the tag on the wire.
 func (*MountToken) CommandType() string { return "mount_token" }
 
-func (*MountToken) needs() Capability { return CapMounted }
+func (*MountToken) needs() Capability { return capMounted }
 
 func tokenNamed(name string) func(Token) bool { return func(t Token) bool { return t.Name == name } }
 
@@ -159,7 +159,7 @@ type MountedTokenUsed struct {
 // CommandType returns the tag on the wire.
 func (*MountedTokenUsed) CommandType() string { return "mounted_token_used" }
 
-func (*MountedTokenUsed) needs() Capability { return CapMounted }
+func (*MountedTokenUsed) needs() Capability { return capMounted }
 
 // Due implements Mount.
 func (c *MountedTokenUsed) Due(have *Credentials) (bool, error) {

@@ -24,7 +24,7 @@ func validCredentials(s *State) string {
 }
 
 func TestAMountedValueIsInstalledOnlyOnce(t *testing.T) {
-	s, ops := tokenState(int(CapMounted)), newTestToken("ops", 9)
+	s, ops := tokenState(int(capMounted)), newTestToken("ops", 9)
 	for i, step := range []struct {
 		command Body
 		err     error
@@ -63,7 +63,7 @@ func TestAMountedValueIsInstalledOnlyOnce(t *testing.T) {
 }
 
 func TestASecretThatAnEarlierReleaseReplacedIsNotMounted(t *testing.T) {
-	s := tokenState(int(CapMounted) - 1)
+	s := tokenState(int(capMounted) - 1)
 	secretByHand(1).apply(s, Header{})
 	s.FeatureLevel++
 	secretByHand(2).apply(s, Header{})
@@ -74,7 +74,7 @@ func TestASecretThatAnEarlierReleaseReplacedIsNotMounted(t *testing.T) {
 
 // A recovery discards the join secret, so the next one only seems to be the first.
 func TestAnUnrecordedSecretIsNotMountedAfterARecovery(t *testing.T) {
-	s := tokenState(int(CapMounted))
+	s := tokenState(int(capMounted))
 	s.Recoveries.Ancestors = []UUID{{1}}
 	secretByHand(2).apply(s, Header{})
 	if r := (&MountJoinSecret{Secret: Hash{1}}).apply(s, Header{}); r.OK() || validCredentials(s) != "secret=2" {
@@ -83,7 +83,7 @@ func TestAnUnrecordedSecretIsNotMountedAfterARecovery(t *testing.T) {
 }
 
 func TestMountedValuesAreLimited(t *testing.T) {
-	s := tokenState(int(CapMounted))
+	s := tokenState(int(capMounted))
 	for i := range MaxFingerprints + 1 {
 		r := (&MountToken{Hash: Hash{byte(i), byte(i >> 8)}}).apply(s, Header{})
 		if r.OK() != (i < MaxFingerprints) {

@@ -15,7 +15,7 @@ var loginY, loginZ = NVMeLogin{NQN: "nqn.y", Key: "SECRET-y"}, NVMeLogin{NQN: "n
 // withNVMe returns a cluster whose volume 1 is attached to y over AoE, and to z over NVMe/TCP. The
 // host x has only a MAC, z has only an NQN, and y has both.
 func withNVMe(t *testing.T) *machine {
-	m := servedAt(t, int(CapNVMe))
+	m := servedAt(t, int(capNVMe))
 	m.must(1, &HostAdd{Name: "x", MACs: []aoe.MAC{macX}})
 	m.must(1, &HostAdd{Name: "y", MACs: []aoe.MAC{macY}, NVMe: loginY})
 	m.must(1, &HostAdd{Name: "z", NVMe: loginZ})
@@ -103,7 +103,7 @@ func TestNVMeNeedsItsLevel(t *testing.T) {
 	for _, c := range []Body{&HostAdd{NVMe: loginZ}, &HostAdd{Seen: 1}, &VolumeAttach{NVMe: true}, &NodeListeners{},
 		&Create{NVMe: true}, &Clone{Volume: Create{NVMe: true}},
 		&GroupClone{Clones: []MemberClone{{Volume: Create{NVMe: true}}}}} {
-		if LevelOf(c) != int(CapNVMe) {
+		if LevelOf(c) != int(capNVMe) {
 			t.Errorf("%s is allowed at level %d", c.CommandType(), LevelOf(c))
 		}
 	}

@@ -88,7 +88,7 @@ func (v *Volume) PlaceParity(
 			siblings = append(siblings, all.Disk(d))
 		}
 		for range v.MissingParity() {
-			d := placement.Shard(candidates, v.Domain.Kind(), siblings, int64(x.Regions), s.Has(CapMachineSpread))
+			d := placement.Shard(candidates, v.Domain.Kind(), siblings, int64(x.Regions), s.Has(capMachineSpread))
 			if d == nil {
 				return nil
 			}

@@ -159,7 +159,7 @@ type GrowPool struct {
 // CommandType returns the tag on the wire.
 func (*GrowPool) CommandType() string { return "grow_pool" }
 
-func (*GrowPool) needs() Capability { return CapSnapshots }
+func (*GrowPool) needs() Capability { return capSnapshots }
 
 // poolEndMaxMiB is where a pool stops growing. A block map with seals can address 2 PiB, and the
 // volume itself may still grow by 256 TiB.
@@ -197,7 +197,7 @@ func (v *Volume) NextPoolPart(s *State, works raid.DiskSet, mostMiB uint64) (*Gr
 func (c *GrowPool) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)
 	switch {
-	case !s.Has(CapSnapshots):
+	case !s.Has(capSnapshots):
 		return void("grow_pool: %w", ErrNotRelease)
 	case v == nil:
 		return void("volume %d: %w", c.Vol, ErrNotFound)
@@ -273,7 +273,7 @@ func (c *GrowPool) placeCrowded(s *State, v *Volume) []raid.Extent {
 // stop whenever that migration lacks space.
 func (v *Volume) reachedDomain(s *State) FailureDomain {
 	switch {
-	case !v.Separating || !v.Domain.SpansMachines() || !s.Has(CapGrowSeparating):
+	case !v.Separating || !v.Domain.SpansMachines() || !s.Has(capGrowSeparating):
 		return v.Domain
 	case v.Concentration(s, DomainMachine).Shards > 1:
 		return DomainNode
@@ -316,7 +316,7 @@ func (v *Volume) poolChoices(s *State, space Space, works raid.DiskSet) []Space 
 		return !eligible.Has(id) && (d.Evacuating || !slices.Contains(ownNodes, d.Node))
 	})
 	own = own.And(s.Eligible(0))
-	if s.Has(CapGrowOnMissing) && len(own) < len(v.Data.Members) {
+	if s.Has(capGrowOnMissing) && len(own) < len(v.Data.Members) {
 		space = slices.Clone(space)
 		own = own.Union(v.missingDisks(s, space))
 	}
@@ -408,9 +408,9 @@ func (*Rollback) CommandType() string { return "rollback" }
 
 func (c *Rollback) needs() Capability {
 	if c.Demotes {
-		return CapReservations
+		return capReservations
 	}
-	return CapSnapshots
+	return capSnapshots
 }
 
 func (c *Rollback) apply(s *State, _ Header) Result {
@@ -423,7 +423,7 @@ func (c *Rollback) apply(s *State, _ Header) Result {
 	}
 	w := *v
 	w.Pool = v.Pool.rolledBack()
-	if c.Demotes && s.Has(CapReservations) {
+	if c.Demotes && s.Has(capReservations) {
 		s.clearReservation(&w.Access)
 	}
 	s.putVolume(&w)

@@ -12,7 +12,7 @@ import (
 func TestAPoolThatCannotGrowHasNoHeadroom(t *testing.T) {
 	for seed := range uint64(150) {
 		r := rand.New(rand.NewPCG(seed, 0))
-		m := newClusterAt(t, int(CapGrowSeparating), 6, 1)
+		m := newClusterAt(t, int(capGrowSeparating), 6, 1)
 		layout := raid.Layout{K: 1 + r.IntN(2), M: 1 + r.IntN(2), UnitBytes: 4096}
 		m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Layout: layout, Domain: DomainNode})
 		s, v := m.s, m.s.Volumes[0]

@@ -56,7 +56,7 @@ type ShrinkPool struct {
 // CommandType returns the tag on the wire.
 func (*ShrinkPool) CommandType() string { return "shrink_pool" }
 
-func (*ShrinkPool) needs() Capability { return CapSnapshots }
+func (*ShrinkPool) needs() Capability { return capSnapshots }
 
 func (c *ShrinkPool) apply(s *State, _ Header) Result {
 	v := s.Volume(c.Vol)

@@ -196,7 +196,7 @@ func TestAPoolGrowsAfterARecoveryWithoutSomeMachines(t *testing.T) {
 				s.Nodes[i].Held = true
 			}
 			c, err := s.Volumes[0].NextPoolPart(s, s.Working(), 1<<40)
-			if (err == nil) != CapGrowOnMissing.At(level) {
+			if (err == nil) != capGrowOnMissing.At(level) {
 				t.Fatalf("2+%d at level %d: %v", parity, level, err)
 			}
 			if err != nil {
@@ -223,7 +223,7 @@ func TestThinVolumesNeedTheirLevel(t *testing.T) {
 }
 
 func TestAMissedDiskReturnsToANodeThatThePoolHasGrownOn(t *testing.T) {
-	m := newClusterAt(t, int(CapFoundDisks), 3, 1)
+	m := newClusterAt(t, int(capFoundDisks), 3, 1)
 	m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Disks: []raid.DiskID{1, 2},
 		Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}})
 	f := &Recovery{Cluster: UUID{0xEE}}
@@ -253,7 +253,7 @@ func TestAMissedDiskReturnsToANodeThatThePoolHasGrownOn(t *testing.T) {
 
 // Nodes 1 and 2 share a machine, and hold both copies. The other machine has space only at first.
 func TestAPoolGrowsWhileItsShardsCannotSeparate(t *testing.T) {
-	for level, grows := range map[int]bool{13: false, int(CapGrowSeparating): true} {
+	for level, grows := range map[int]bool{13: false, int(capGrowSeparating): true} {
 		m := newClusterAt(t, level, 3, 1)
 		m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Disks: []raid.DiskID{1, 2},
 			Layout: raid.Layout{K: 1, M: 1, UnitBytes: 4096}, Domain: DomainNode})
@@ -275,7 +275,7 @@ func TestAPoolGrowsWhileItsShardsCannotSeparate(t *testing.T) {
 }
 
 func TestASeparatingPoolNeverBecomesMoreCrowded(t *testing.T) {
-	m := newClusterAt(t, int(CapGrowSeparating), 5, 1)
+	m := newClusterAt(t, int(capGrowSeparating), 5, 1)
 	m.must(1, &Create{Slot: 1, Name: "thin", SizeBytes: 1 << 30, Thin: true, Disks: []raid.DiskID{1, 2, 4},
 		Layout: raid.Layout{K: 1, M: 2, UnitBytes: 4096}, Domain: DomainNode})
 	s := m.s

@@ -14,7 +14,7 @@ type SetRebuildPriority struct {
 // CommandType returns the tag on the wire.
 func (*SetRebuildPriority) CommandType() string { return "set_rebuild_priority" }
 
-func (*SetRebuildPriority) needs() Capability { return CapRebuildPriority }
+func (*SetRebuildPriority) needs() Capability { return capRebuildPriority }
 
 // Valid returns an error if the priority is unknown.
 func (c *SetRebuildPriority) Valid() error {

@@ -9,10 +9,10 @@ import (
 
 func TestRebuildPriority(t *testing.T) {
 	set := &SetRebuildPriority{Priority: raid.PriorityRedundancy}
-	if m := servedAt(t, int(CapRebuildPriority)-1); !errors.Is(m.apply(1, set).Err, ErrFeature) {
+	if m := servedAt(t, int(capRebuildPriority)-1); !errors.Is(m.apply(1, set).Err, ErrFeature) {
 		t.Error("the priority was set before the upgrade was finished")
 	}
-	m := servedAt(t, int(CapRebuildPriority))
+	m := servedAt(t, int(capRebuildPriority))
 	m.must(1, set)
 	for _, bad := range []raid.RebuildPriority{"", "fast", "Hosts"} {
 		if r := m.apply(1, &SetRebuildPriority{Priority: bad}); !errors.Is(r.Err, ErrInvalid) {

@@ -41,7 +41,7 @@ type SetLimit struct {
 // CommandType returns the tag on the wire.
 func (*SetLimit) CommandType() string { return "limit" }
 
-func (*SetLimit) needs() Capability { return CapLimits }
+func (*SetLimit) needs() Capability { return capLimits }
 
 // Text names the volume and the values.
 func (c *SetLimit) Text(s *State) string {

@@ -10,7 +10,7 @@ import (
 // A rack is any group of machines that can fail together: a cabinet, a room, a power feed. It
 // exists as long as a node has its name. The nodes of a machine always share their rack, and a
 // machine without a rack counts as a rack of its own. So a cluster without named racks behaves as
-// it did before CapRacks.
+// it did before capRacks.
 
 // CheckRackName returns what is wrong with the name of a rack. The empty name means no rack.
 func CheckRackName(name string) error {
@@ -115,7 +115,7 @@ type SetRack struct {
 // CommandType returns the tag on the wire.
 func (*SetRack) CommandType() string { return "set_rack" }
 
-func (*SetRack) needs() Capability { return CapRacks }
+func (*SetRack) needs() Capability { return capRacks }
 
 // Text is the command line.
 func (c *SetRack) Text(s *State) string {
@@ -125,7 +125,7 @@ func (c *SetRack) Text(s *State) string {
 func (c *SetRack) apply(s *State, _ Header) Result {
 	n := s.Node(c.Node)
 	switch {
-	case !s.Has(CapRacks):
+	case !s.Has(capRacks):
 		return Result{Err: FitsLevel(c, s.FeatureLevel)}
 	case n == nil:
 		return void("node %d: %w", c.Node, ErrNotFound)
@@ -149,7 +149,7 @@ func (c *SetRack) apply(s *State, _ Header) Result {
 // shareRack restores the rule that the nodes of a machine share their rack, after node n has turned
 // out to run on another machine. The machine's rack has priority over the node's.
 func (n *Node) shareRack(s *State) {
-	if !s.Has(CapRacks) {
+	if !s.Has(capRacks) {
 		return
 	}
 	racks := Racks(s.Nodes)
@@ -199,7 +199,7 @@ func (c *NodeJoin) checkRack(s *State) error {
 	if c.Rack == "" {
 		return nil
 	}
-	if !s.Has(CapRacks) {
+	if !s.Has(capRacks) {
 		return FitsLevel(c, s.FeatureLevel)
 	}
 	n := &Node{ID: s.NextNode, Machine: c.Node.Machine}

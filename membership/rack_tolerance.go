@@ -20,7 +20,7 @@ func (r Racks) several() bool {
 
 // askForRack keeps shards off a new or recovered node, if it may be in any of the racks.
 func (n *Node) askForRack(s *State) {
-	n.NeedsRack = s.Has(CapRackTolerance) && n.Rack == "" && !n.Witness && Racks(s.Nodes).several() &&
+	n.NeedsRack = s.Has(capRackTolerance) && n.Rack == "" && !n.Witness && Racks(s.Nodes).several() &&
 		!n.machineInUse(s)
 }
 
@@ -56,14 +56,14 @@ func (r Racks) MissingAdvice() string {
 // survivesRack reports whether the volume tolerates the failure of any one rack, and is meant to
 // stay where it is.
 func survivesRack(s *State, v *Volume) bool {
-	return s.Has(CapRackTolerance) && Racks(s.Nodes).several() && !v.Choice.Busy() &&
+	return s.Has(capRackTolerance) && Racks(s.Nodes).several() && !v.Choice.Busy() &&
 		s.Space().MostInRack(v).Shards <= v.Data.Layout.M
 }
 
 // followRackTolerance sets SurvivedRack in the Choice of v, which replaces old, if a migration has
 // spread the volume.
 func (c *Choice) followRackTolerance(s *State, old, v *Volume) {
-	if c.SurvivedRack || !s.Has(CapRackTolerance) {
+	if c.SurvivedRack || !s.Has(capRackTolerance) {
 		return
 	}
 	migrated := old.Choice.Busy() || !bytes.Equal(old.totals()[0].packed, v.totals()[0].packed)
@@ -75,7 +75,7 @@ func (c *Choice) followRackTolerance(s *State, old, v *Volume) {
 // recordTolerance updates SurvivedRack of all volumes after the racks have changed. While an
 // operator names them one by one, a volume only seems to tolerate the failure of a rack.
 func (r Racks) recordTolerance(s *State) {
-	if !s.Has(CapRackTolerance) {
+	if !s.Has(capRackTolerance) {
 		return
 	}
 	complete := !slices.ContainsFunc(r, func(n Node) bool { return n.Rack == "" && n.machineInUse(s) })

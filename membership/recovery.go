@@ -105,7 +105,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	out := s.Clone()
 	out.Recoveries.Ancestors = append(s.ancestorsWith(f), f.Cluster)
 	out.FeatureLevel = max(s.FeatureLevel, int(CapRecovery)) // older binaries would serve from other MACs
-	if out.Has(CapRecoveryIndex) {
+	if out.Has(capRecoveryIndex) {
 		out.Recoveries.LastApplied = s.Applied
 	}
 	out.Nodes = nil
@@ -120,7 +120,7 @@ func (s *State) Recover(f *Recovery) (*State, error) {
 	}
 	out.Credentials.Invites = nil // their tokens name nodes of the old cluster
 	out.Replication = s.Replication.recovered()
-	if out.Has(CapGroups) {
+	if out.Has(capGroups) {
 		out.Groups = s.Groups.recovered(len(out.Recoveries.Ancestors))
 		out.Groups.suspendBackups(s)
 	}
@@ -165,7 +165,7 @@ func (f *Recovery) recordMachines(s *State) {
 // and this one has found. Their volumes keep the failure domain that they have in the backup,
 // unless too few machines or racks are left for it.
 func (s *State) separateFoundDisks(backup *State) {
-	if !s.Has(CapFoundDisks) {
+	if !s.Has(capFoundDisks) {
 		return
 	}
 	var found raid.DiskSet

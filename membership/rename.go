@@ -18,7 +18,7 @@ type VolumeRename struct {
 // CommandType returns the tag on the wire.
 func (*VolumeRename) CommandType() string { return "volume_rename" }
 
-func (*VolumeRename) needs() Capability { return CapRename }
+func (*VolumeRename) needs() Capability { return capRename }
 
 // likeAddress matches names that a command line would take for a slot or an address.
 var likeAddress = regexp.MustCompile(`^([0-9]+|e[0-9]+\.[0-9]+)$`)

@@ -8,10 +8,10 @@ import (
 )
 
 func TestRenameChangesOnlyTheName(t *testing.T) {
-	if m := servedAt(t, int(CapRename)-1); !errors.Is(m.apply(1, &VolumeRename{Vol: 1, Name: "new"}).Err, ErrFeature) {
+	if m := servedAt(t, int(capRename)-1); !errors.Is(m.apply(1, &VolumeRename{Vol: 1, Name: "new"}).Err, ErrFeature) {
 		t.Error("a volume was renamed before the upgrade was finished")
 	}
-	m := servedAt(t, int(CapRename))
+	m := servedAt(t, int(capRename))
 	other := createCmd(4, 2, 1, 16)
 	other.Name = "other"
 	m.must(1, other)

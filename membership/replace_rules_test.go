@@ -126,7 +126,7 @@ func TestWhenASpareReplacesADisk(t *testing.T) {
 		"an unknown spare":        {func() { c.Spare = 99 }, ErrNotFound},
 		"with orphaned data":      {func() { m.s.Disk(9).OrphanedMiB = 1 }, ErrInUse},
 		"a small spare":           {func() { m.s.Disk(9).CapacityMiB = 1 }, ErrNoSpace},
-		"an earlier release runs": {func() { m.s.FeatureLevel = int(CapSpares) - 1 }, ErrNotRelease},
+		"an earlier release runs": {func() { m.s.FeatureLevel = int(capSpares) - 1 }, ErrNotRelease},
 	} {
 		m, c = spared(t), UseSpare{Disk: 3, Gen: 1, Spare: 9, SpareGen: 1}
 		test.prepare()

@@ -81,7 +81,7 @@ type Link struct {
 	// PeerVolume is the address of the other side, for people.
 	PeerVolume string `json:"peer_volume,omitempty"`
 
-	// A replica follows its primary's name and labels. These need CapFollowPrimary.
+	// A replica follows its primary's name and labels. These need capFollowPrimary.
 	PeerName   string `json:"peer_name,omitempty"`   // the primary's name
 	GivenName  string `json:"given_name,omitempty"`  // the replica's, unless an operator has renamed it
 	PeerLabels string `json:"peer_labels,omitempty"` // the keys of the primary's labels, separated by spaces
@@ -90,7 +90,7 @@ type Link struct {
 
 	Group LinkGroup `json:"group,omitzero"`
 
-	// ReplicaClass is the class that the primary's operator has named for the replica. CapClasses.
+	// ReplicaClass is the class that the primary's operator has named for the replica. capClasses.
 	ReplicaClass DiskClass `json:"replica_class,omitempty"`
 
 	IntervalSeconds int64 `json:"interval_seconds"`
@@ -178,7 +178,7 @@ func (r Replication) recovered() Replication {
 // check returns an error unless the tables are within their limits, and consistent.
 func (r *Replication) check(featureLevel int) error {
 	maxLinks, maxSlot := 4*SlotsPerShelf, MaxMinor
-	if CapShelves.At(featureLevel) {
+	if capShelves.At(featureLevel) {
 		maxLinks, maxSlot = MaxLinks, MaxSlot
 	}
 	switch {
@@ -236,14 +236,14 @@ type ReplicationEdit struct {
 	// Follow changes the volume of Link.
 	Follow *Follow `json:"follow,omitempty"`
 
-	// These need CapGroups. Links is Link for several members of a group, if the group
+	// These need capGroups. Links is Link for several members of a group, if the group
 	// has GroupVersion, unless that is 0. Join names the group to which Replica, or the volumes of
 	// Links, are added.
 	Links        []Link `json:"links,omitempty"`
 	GroupVersion uint64 `json:"group_version,omitempty"`
 	Join         string `json:"join,omitempty"`
 	// Members replaces the volumes of the group Join, which is created at CreatedMs (Unix time) if
-	// it does not exist. Links has the rows that change with that. These need CapRegroup.
+	// it does not exist. Links has the rows that change with that. These need capRegroup.
 	Members   []raid.VolumeID `json:"members,omitempty"`
 	CreatedMs int64           `json:"created_ms,omitempty"`
 
@@ -286,25 +286,25 @@ func (*ReplicationEdit) CommandType() string { return "replication" }
 
 func (c *ReplicationEdit) needs() Capability {
 	if len(c.Members) > 0 || c.CreatedMs != 0 {
-		return CapRegroup
+		return capRegroup
 	}
 	if c.Link != nil && c.Link.ReplicaClass != "" {
-		return CapClasses
+		return capClasses
 	}
 	groupLink := c.Link != nil && c.Link.Group != (LinkGroup{})
 	if len(c.Links) > 0 || c.GroupVersion != 0 || c.Join != "" || groupLink {
-		return CapGroups
+		return capGroups
 	}
 	if l := c.Link; c.Follow != nil || (l != nil && l.PeerName+l.GivenName+l.PeerLabels+l.ReplicaName != "") {
-		return CapFollowPrimary
+		return capFollowPrimary
 	}
 	if p := c.Peer; p != nil && max(int(p.FirstSlot), int(p.Slots)) > SlotsPerShelf { // a byte in earlier releases
-		return CapShelves
+		return capShelves
 	}
 	if c.Replica != nil {
-		return max(CapReplication, c.Replica.needs())
+		return max(capReplication, c.Replica.needs())
 	}
-	return CapReplication
+	return capReplication
 }
 
 // FitFreeRuns is Create.FitFreeRuns for the replica.

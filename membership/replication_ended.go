@@ -8,7 +8,7 @@ import (
 
 // EndedLink remembers where a volume was replicated after its link has ended. A site failover needs
 // that to tell the replicas that were current when their peer was removed from those that had been
-// abandoned before. It needs CapEndedLinks.
+// abandoned before. It needs capEndedLinks.
 type EndedLink struct {
 	Vol      raid.VolumeID `json:"vol"`
 	Peer     string        `json:"peer"`                // the peer's name
@@ -21,7 +21,7 @@ type EndedLink struct {
 // endedLinks returns Replication.Ended for the tables that are about to replace those of s. An
 // entry stays until its volume is deleted or replicated again.
 func (s *State) endedLinks(after *Replication) (ended []EndedLink) {
-	if !s.Has(CapEndedLinks) {
+	if !s.Has(capEndedLinks) {
 		return nil
 	}
 	links := after.Index().ByVolume

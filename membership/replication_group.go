@@ -13,7 +13,7 @@ import (
 // links of all others (G23). Others can be added together with their links, and removed (G22).
 
 // LinkGroup is the part of a Link that only the members of a replicated group have. It needs
-// CapGroups. A replica that has yet to follow its primary into a group has only PeerName.
+// capGroups. A replica that has yet to follow its primary into a group has only PeerName.
 type LinkGroup struct {
 	ID       UUID   `json:"id"`                  // the same for all members, in both clusters
 	Members  uint8  `json:"members"`             // with which the replication was started

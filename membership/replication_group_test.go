@@ -41,7 +41,7 @@ func TestAReplicatedGroupKeepsItsOriginalMembers(t *testing.T) {
 	}
 	m.must(1, &ReplicationEdit{Version: 3, DropPeer: peer.ID}) // this stops the links
 	m.must(1, &GroupRemove{Group: 1, Volumes: []raid.VolumeID{2}})
-	newClusterAt(t, int(CapReplication), 3, 1).refuses(&ReplicationEdit{Links: links}, ErrFeature, "")
+	newClusterAt(t, int(capReplication), 3, 1).refuses(&ReplicationEdit{Links: links}, ErrFeature, "")
 }
 
 func TestAReplicaJoinsOnlyItsOwnGroup(t *testing.T) {

@@ -12,7 +12,7 @@ import (
 
 // paired returns a cluster with the peer "dr".
 func paired(t *testing.T) (*machine, *Peer) {
-	m := newClusterAt(t, int(CapReplication), 3, 1)
+	m := newClusterAt(t, int(capReplication), 3, 1)
 	p := &Peer{ID: UUID{1}, Name: "dr", Key: Secret{0xab, 0xcd}, Addresses: []string{"dr.example:7870"}}
 	m.must(1, &ReplicationEdit{Peer: p, Port: &PeerPort{Node: 1, Addr: "n1.example:7870"}})
 	return m, p
@@ -93,7 +93,7 @@ func TestKeysOfPeersAreNotPrinted(t *testing.T) {
 }
 
 func TestEndedLinksAreRemembered(t *testing.T) {
-	m := newClusterAt(t, int(CapEndedLinks), 3, 1)
+	m := newClusterAt(t, int(capEndedLinks), 3, 1)
 	edit := func(c *ReplicationEdit, want ...EndedLink) {
 		t.Helper()
 		c.Version = m.s.Replication.Version

@@ -139,7 +139,7 @@ func (r Reservation) Apply(q ReservationRequest) (Reservation, ReservationOutcom
 	return r.applyLiterally(q)
 }
 
-// applyLiterally is Apply before CapFenceEvidence, where Replace only ever changes a key.
+// applyLiterally is Apply before capFenceEvidence, where Replace only ever changes a key.
 func (r Reservation) applyLiterally(q ReservationRequest) (Reservation, ReservationOutcome) {
 	next := r
 	next.Registrants = slices.Clone(r.Registrants)

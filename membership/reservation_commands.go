@@ -36,9 +36,9 @@ func (*Reserve) CommandType() string { return "reserve" }
 
 func (c *Reserve) needs() Capability {
 	if q := &c.Request; q.Action.joins() || q.Action == ReservationFence || q.Victim != "" {
-		return CapFenceEvidence
+		return capFenceEvidence
 	}
-	return CapReservations
+	return capReservations
 }
 
 func (c *Reserve) apply(s *State, _ Header) Result {
@@ -67,13 +67,13 @@ func (c *Reserve) decide(s *State, v *Volume) (outcome ReservationOutcome) {
 	h := a.Hosts.Named(q.Host)
 	attached := h != nil && h.OverNVMe() && h.NVMeIndex == c.Attachment && v.Rollbacks() == c.Rollbacks
 	registers := q.Action == ReservationRegister ||
-		(s.Has(CapFenceEvidence) && q.MayRegister() && a.Reservation.Registrant(q.Host) == nil)
+		(s.Has(capFenceEvidence) && q.MayRegister() && a.Reservation.Registrant(q.Host) == nil)
 	switch {
 	case !attached:
 		return ReservationDetached
 	case registers && v.UsesAoE():
 		return ReservationMixed
-	case s.Has(CapFenceEvidence):
+	case s.Has(capFenceEvidence):
 		return a.execute(q)
 	}
 	a.Reservation, outcome = a.Reservation.applyLiterally(q)
@@ -110,9 +110,9 @@ func (*ClearReservation) CommandType() string { return "clear_reservation" }
 
 func (c *ClearReservation) needs() Capability {
 	if len(c.AoE) > 0 {
-		return CapFenceEvidence
+		return capFenceEvidence
 	}
-	return CapReservations
+	return capReservations
 }
 
 // Text is the command line.

@@ -4,7 +4,7 @@ import "slices"
 
 // A standard reservation cannot tell a fenced host from one whose key was merely cleared, and
 // cannot fence a host that has no key. So a volume remembers how each registration has ended, and
-// has three vendor-specific actions for the fence agent (N20). All this needs CapFenceEvidence.
+// has three vendor-specific actions for the fence agent (N20). All this needs capFenceEvidence.
 
 // The actions of the fence agent.
 const (
@@ -151,7 +151,7 @@ func (a *Access) remember(host Unregistered) {
 // clearReservation removes the reservation and all keys. Fenced hosts stay marked as fenced.
 func (s *State) clearReservation(a *Access) {
 	cleared := Reservation{Generation: a.Reservation.Generation + 1}
-	if s.Has(CapFenceEvidence) {
+	if s.Has(capFenceEvidence) {
 		a.setReservation(cleared, noneFenced)
 	} else {
 		a.Reservation = cleared

@@ -93,7 +93,7 @@ func TestReplaceRegistersAndUnregistersAtTheNewLevel(t *testing.T) {
 	m.rejects(m.reservationOfZ(ReservationJoin), ErrFeature)
 	m.rejects(m.reservationOfZ(ReservationFence), ErrFeature)
 
-	m.s.FeatureLevel = int(CapFenceEvidence)
+	m.s.FeatureLevel = int(capFenceEvidence)
 	replace(0, ReservationDone, 0)
 	replace(0, ReservationDone, 0)
 	m.decides(m.reservationOfZ(ReservationReplace), ReservationConflict)
@@ -107,14 +107,14 @@ func TestReplaceRegistersAndUnregistersAtTheNewLevel(t *testing.T) {
 	replace(1, ReservationMixed, 0)
 	m.decides(m.reservationOfZ(ReservationJoin), ReservationMixed)
 	m.decides(m.reservationOfZ(ReservationReplace), ReservationConflict)
-	m.s.FeatureLevel = int(CapReservations)
+	m.s.FeatureLevel = int(capReservations)
 	replace(1, ReservationConflict, 0)
 }
 
 func TestClearingEndsOnlyTheNamedAoEReservation(t *testing.T) {
 	m, dead := reservable(t), []aoe.MAC{{2, 1}}
 	m.rejects(&ClearReservation{Vol: 1, AoE: dead}, ErrFeature)
-	m.s.FeatureLevel = int(CapFenceEvidence)
+	m.s.FeatureLevel = int(capFenceEvidence)
 	m.vol().Control.Reserved = dead
 	m.change(&ClearReservation{Vol: 1, AoE: []aoe.MAC{{2, 2}}})
 	m.decides(m.reservationOfZ(ReservationJoin), ReservationMixed)
@@ -133,7 +133,7 @@ func TestFenceTokensReadmitOnlyPreviousHosts(t *testing.T) {
 	if FitsLevel(create, m.s.FeatureLevel) == nil {
 		t.Error("the role is proposed to older nodes")
 	}
-	m.s.FeatureLevel = int(CapFenceTokens)
+	m.s.FeatureLevel = int(capFenceTokens)
 	m.rejects(create, ErrInvalid)
 	create.Token.Volumes = []raid.VolumeID{99}
 	m.rejects(create, ErrNotFound)

@@ -89,7 +89,7 @@ func TestRegistrantsAreBounded(t *testing.T) {
 func reservable(t *testing.T) *machine {
 	m := withNVMe(t)
 	m.rejects(m.reservationOfZ(ReservationRegister), ErrFeature)
-	m.s.FeatureLevel = int(CapReservations)
+	m.s.FeatureLevel = int(capReservations)
 	m.change(&VolumeDetach{Vol: 1, Hosts: []string{"y"}})
 	return m
 }

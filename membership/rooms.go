@@ -33,7 +33,7 @@ type RoomPair []Room
 // RoomsOf returns the rooms of a cluster. Disks of machines without a rack belong to no room.
 func RoomsOf(s *State) (rooms RoomPair) {
 	racks := Racks(s.Nodes)
-	if !s.Has(CapRooms) || !racks.Named() {
+	if !s.Has(capRooms) || !racks.Named() {
 		return nil
 	}
 	for i := range s.Disks {
@@ -82,7 +82,7 @@ type PreferRack struct {
 // CommandType returns the tag on the wire.
 func (*PreferRack) CommandType() string { return "prefer_rack" }
 
-func (*PreferRack) needs() Capability { return CapRooms }
+func (*PreferRack) needs() Capability { return capRooms }
 
 // Text is the command line.
 func (c *PreferRack) Text(*State) string {
@@ -116,11 +116,11 @@ type SetWinner struct {
 // CommandType returns the tag on the wire.
 func (*SetWinner) CommandType() string { return "set_winner" }
 
-func (*SetWinner) needs() Capability { return CapRooms }
+func (*SetWinner) needs() Capability { return capRooms }
 
 func (c *SetWinner) apply(s *State, _ Header) Result {
 	switch {
-	case !s.Has(CapRooms):
+	case !s.Has(capRooms):
 		return Result{Err: FitsLevel(c, s.FeatureLevel)}
 	case c.Was != s.Rooms.Winner:
 		return void("the winner is %q, not %.80q: %w", s.Rooms.Winner, c.Was, raid.ErrVersion)

@@ -153,7 +153,7 @@ type ShelfSeek struct {
 // CommandType returns the tag on the wire.
 func (*ShelfSeek) CommandType() string { return "shelf_seek" }
 
-func (*ShelfSeek) needs() Capability { return CapShelves }
+func (*ShelfSeek) needs() Capability { return capShelves }
 
 // Text is the command line.
 func (c *ShelfSeek) Text(*State) string { return fmt.Sprintf("shelf add %d", c.Number) }
@@ -186,7 +186,7 @@ type ShelfClaim struct {
 // CommandType returns the tag on the wire.
 func (*ShelfClaim) CommandType() string { return "shelf_claim" }
 
-func (*ShelfClaim) needs() Capability { return CapShelves }
+func (*ShelfClaim) needs() Capability { return capShelves }
 
 func (c *ShelfClaim) apply(s *State, _ Header) Result {
 	x := &s.Shelves
@@ -219,7 +219,7 @@ type ShelfReady struct {
 // CommandType returns the tag on the wire.
 func (*ShelfReady) CommandType() string { return "shelf_ready" }
 
-func (*ShelfReady) needs() Capability { return CapShelves }
+func (*ShelfReady) needs() Capability { return capShelves }
 
 func (c *ShelfReady) apply(s *State, _ Header) Result {
 	if !s.Shelves.change(c.Number, func(f *Shelf) { f.Ready = true }) {
@@ -242,7 +242,7 @@ type ShelfRetire struct {
 // CommandType returns the tag on the wire.
 func (*ShelfRetire) CommandType() string { return "shelf_retire" }
 
-func (*ShelfRetire) needs() Capability { return CapShelves }
+func (*ShelfRetire) needs() Capability { return capShelves }
 
 // Text is the command line.
 func (c *ShelfRetire) Text(*State) string {
@@ -277,7 +277,7 @@ type SetAutoShelves struct {
 // CommandType returns the tag on the wire.
 func (*SetAutoShelves) CommandType() string { return "set_auto_shelves" }
 
-func (*SetAutoShelves) needs() Capability { return CapShelves }
+func (*SetAutoShelves) needs() Capability { return capShelves }
 
 // Text is the command line.
 func (c *SetAutoShelves) Text(*State) string {

@@ -67,7 +67,7 @@ func TestSearchesForShelvesEnd(t *testing.T) {
 }
 
 func TestShelvesNeedTheirFeatureLevel(t *testing.T) {
-	m := newClusterAt(t, int(CapShelves)-1, 1, 1)
+	m := newClusterAt(t, int(capShelves)-1, 1, 1)
 	for _, b := range []Body{&ShelfSeek{Number: 9}, &ShelfRetire{Number: 7}, &SetAutoShelves{On: true},
 		createCmd(256, 1, 0, 1), &ExportSnapshot{Slot: 256}, &ReplicationEdit{Peer: &Peer{FirstSlot: 256, Slots: 9}}} {
 		m.rejects(b, ErrFeature)

@@ -19,12 +19,12 @@ type UseSpare struct {
 // CommandType returns the tag on the wire.
 func (*UseSpare) CommandType() string { return "use_spare" }
 
-func (*UseSpare) needs() Capability { return CapSpares }
+func (*UseSpare) needs() Capability { return capSpares }
 
 func (c *UseSpare) apply(s *State, h Header) Result {
 	d, x := s.Disk(c.Disk), s.Disk(c.Spare)
 	switch {
-	case !s.Has(CapSpares):
+	case !s.Has(capSpares):
 		return void("use_spare: %w", ErrNotRelease)
 	case d == nil || x == nil || d == x:
 		return void("disks %d and %d: %w", c.Disk, c.Spare, ErrNotFound)
@@ -45,7 +45,7 @@ func (c *UseSpare) apply(s *State, h Header) Result {
 	d.Evacuating, d.Replacement, d.Removes = false, 0, false
 	d.AttachGen, d.Former = max(d.AttachGen, spare.AttachGen)+1, spare.ID
 	d.Class, d.Unlike = spare.Class, spare.Unlike
-	if s.Has(CapOwnClass) && d.Class != "" { // the operator has seen its class
+	if s.Has(capOwnClass) && d.Class != "" { // the operator has seen its class
 		d.lendSpace(s, old)
 	} else {
 		d.inheritClass(old)

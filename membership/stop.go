@@ -38,7 +38,7 @@ type NodeStop struct {
 // CommandType returns the tag on the wire.
 func (*NodeStop) CommandType() string { return "node_stop" }
 
-func (*NodeStop) needs() Capability { return CapStopWait }
+func (*NodeStop) needs() Capability { return capStopWait }
 
 func (c *NodeStop) apply(s *State, _ Header) Result {
 	if err := FitsLevel(c, s.FeatureLevel); err != nil {

@@ -3,7 +3,7 @@ package membership
 import "testing"
 
 func TestAStopIsJudgedAgainAfterADiskFallsBehind(t *testing.T) {
-	m := servedAt(t, int(CapStopWait))
+	m := servedAt(t, int(capStopWait))
 	stop := &NodeStop{Node: 1, StopRequest: StopRequest{Term: m.s.Node(1).Term}, Basis: StopBasis(m.s)}
 	m.vol().Data.Members[1].InSync = false
 	m.rejects(stop, ErrInUse)

@@ -25,7 +25,7 @@ type SetStrict struct {
 // CommandType returns the tag on the wire.
 func (*SetStrict) CommandType() string { return "set_strict" }
 
-func (*SetStrict) needs() Capability { return CapStrict }
+func (*SetStrict) needs() Capability { return capStrict }
 
 // Text is the command line.
 func (c *SetStrict) Text(s *State) string {
@@ -58,7 +58,7 @@ type SetDefaultStrict struct {
 // CommandType returns the tag on the wire.
 func (*SetDefaultStrict) CommandType() string { return "set_default_strict" }
 
-func (*SetDefaultStrict) needs() Capability { return CapStrict }
+func (*SetDefaultStrict) needs() Capability { return capStrict }
 
 // Text is the command line.
 func (c *SetDefaultStrict) Text(*State) string {

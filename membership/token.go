@@ -55,20 +55,20 @@ func (*TokenCreate) CommandType() string { return "token_create" }
 
 func (c *TokenCreate) needs() Capability {
 	if c.Token.Role == RoleFence || len(c.Token.Volumes) > 0 {
-		return CapFenceTokens
+		return capFenceTokens
 	}
-	return CapTokens
+	return capTokens
 }
 
 func (c *TokenCreate) apply(s *State, _ Header) Result {
 	t := c.Token
 	switch {
-	case !s.Has(CapTokens):
-		return void("tokens need %w %d", ErrFeature, CapTokens)
+	case !s.Has(capTokens):
+		return void("tokens need %w %d", ErrFeature, capTokens)
 	case !validName(t.Name):
 		return void("token name %q: use up to %d letters, digits, dashes and dots: %w", t.Name,
 			MaxNameBytes, ErrInvalid)
-	case !slices.Contains(Roles, t.Role) && (t.Role != RoleFence || !s.Has(CapFenceTokens)):
+	case !slices.Contains(Roles, t.Role) && (t.Role != RoleFence || !s.Has(capFenceTokens)):
 		return void("role %q: choose metrics, read, fence or admin: %w", t.Role, ErrInvalid)
 	case len(t.Hash) != TokenHashBytes || t.CreatedMs < 0 || t.ExpiresMs < 0 || t.Expired(t.CreatedMs):
 		return void("token %q has no hash, or expires before its creation: %w", t.Name, ErrInvalid)
@@ -99,11 +99,11 @@ type TokenRevoke struct {
 // CommandType returns the tag on the wire.
 func (*TokenRevoke) CommandType() string { return "token_revoke" }
 
-func (*TokenRevoke) needs() Capability { return CapTokens }
+func (*TokenRevoke) needs() Capability { return capTokens }
 
 func (c *TokenRevoke) apply(s *State, _ Header) Result {
-	if !s.Has(CapTokens) {
-		return void("tokens need %w %d", ErrFeature, CapTokens)
+	if !s.Has(capTokens) {
+		return void("tokens need %w %d", ErrFeature, capTokens)
 	}
 	kept := slices.DeleteFunc(slices.Clone(s.Credentials.Tokens), func(t Token) bool { return t.Name == c.Name })
 	if len(kept) == len(s.Credentials.Tokens) {

@@ -84,7 +84,7 @@ func TestWhichDeletionsGoToTheTrash(t *testing.T) {
 }
 
 func TestUndeleteReturnsTheVolumeWhole(t *testing.T) {
-	for name, m := range map[string]*machine{"open": servedAt(t, int(CapNVMe)), "attached": withNVMe(t)} {
+	for name, m := range map[string]*machine{"open": servedAt(t, int(capNVMe)), "attached": withNVMe(t)} {
 		m.withTrash()
 		m.must(1, &SetLabels{Vol: 1, Labels: Labels{"env": "prod"}})
 		deletion := m.deletion(1)

@@ -283,7 +283,7 @@ func TestAChosenClassFollowsItsDisks(t *testing.T) {
 }
 
 func TestAnUpgradeClassifiesWithoutMovingData(t *testing.T) {
-	c := &classCluster{newClusterAt(t, int(CapClasses)-1, 3, 2), New(Config{}), 10e9}
+	c := &classCluster{newClusterAt(t, int(capClasses)-1, 3, 2), New(Config{}), 10e9}
 	for _, disks := range []raid.DiskSet{{1, 2, 3}, {1, 5, 6}} {
 		create := c.spec("", 8)
 		if create.Disks = disks; errorOf(c.create(create)) != nil {
@@ -297,7 +297,7 @@ func TestAnUpgradeClassifiesWithoutMovingData(t *testing.T) {
 		}
 	}
 	c.Must(1, &SetMoving{Rebalance: new(true)})
-	c.State.FeatureLevel = int(CapClasses)
+	c.State.FeatureLevel = int(capClasses)
 	for id := range raid.DiskID(6) {
 		c.identify(id+1, []DiskClass{ClassSSD, ClassHDD}[id/3])
 	}

@@ -363,7 +363,7 @@ func mostOnOne(s *State, v *Volume) (most int) {
 
 // spreadOn returns a cluster at the level at which every placement spreads shards over machines.
 func spreadOn(t *testing.T, machines string) *machine {
-	m := newClusterAt(t, int(CapMachineSpread), len(machines), 1)
+	m := newClusterAt(t, int(capMachineSpread), len(machines), 1)
 	m.SetMachines(machines)
 	return m
 }

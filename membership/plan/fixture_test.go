@@ -9,11 +9,24 @@ import (
 	"clade/raid"
 )
 
+// These capabilities of membership are not exported. Their values never change.
+const (
+	capGrow          Capability = 3
+	capSiteOff       Capability = 7
+	capFormat3       Capability = 8
+	capMigration     Capability = 9
+	capMachineSpread Capability = 10
+	capClasses       Capability = 11
+	capRacks         Capability = 11
+	capRooms         Capability = 12
+	capFoundDisks    Capability = 12
+)
+
 // The feature levels at which tests create clusters.
 const (
-	levelGrow    = int(CapGrow)
-	levelFormat3 = int(CapFormat3)
-	levelMoves   = int(CapMigration)
+	levelGrow    = int(capGrow)
+	levelFormat3 = int(capFormat3)
+	levelMoves   = int(capMigration)
 )
 
 // machine is a cluster in which tests play the leader and the owners.

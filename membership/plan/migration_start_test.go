@@ -14,7 +14,7 @@ import (
 func storageWorld(nodes int, changes ...change) func(*testing.T) *world {
 	return func(t *testing.T) *world {
 		w := newWorld(t, nodes, 0)
-		w.State.FeatureLevel = int(CapRooms)
+		w.State.FeatureLevel = int(capRooms)
 		inTurn(changes...)(w)
 		return w
 	}

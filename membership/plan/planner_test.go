@@ -679,7 +679,7 @@ func TestASiteThatIsOffRests(t *testing.T) {
 	if off(2, false); w.State.Volume(2).Placed != 2 {
 		t.Errorf("it is forgotten where an operator has put it: %d", w.State.Volume(2).Placed)
 	}
-	if LevelOf(&Handoff{Rest: true}) != int(CapSiteOff) || LevelOf(&Handoff{}) > MinFeatureLevel {
+	if LevelOf(&Handoff{Rest: true}) != int(capSiteOff) || LevelOf(&Handoff{}) > MinFeatureLevel {
 		t.Error("the former release would stop at it")
 	}
 }

@@ -16,7 +16,7 @@ import (
 // node i.
 func inRacks(t *testing.T, racks string) *machine {
 	t.Helper()
-	m := newClusterAt(t, int(CapRacks), 1, 0)
+	m := newClusterAt(t, int(capRacks), 1, 0)
 	m.join(racks[1:])
 	m.Must(1, &SetRack{Node: 1, Rack: strings.Trim(racks[:1], "-")})
 	for i := range racks {
@@ -301,7 +301,7 @@ func TestTheNodesOfAMachineShareTheirRack(t *testing.T) {
 	m := inRacks(t, "-a--")
 	m.SetMachines("xxyy")
 	m.Must(1, &SetRack{Node: 4, Rack: "b"})
-	c := &NodeJoin{Name: "n5", Public: PublicKey{5}, Node: statetest.Info(5, int(CapRacks)), Rack: "a"}
+	c := &NodeJoin{Name: "n5", Public: PublicKey{5}, Node: statetest.Info(5, int(capRacks)), Rack: "a"}
 	c.Node.Machine = m.State.Node(3).Machine
 	m.Rejects(c, ErrInvalid) // a machine is in two racks
 	c.Rack = ""
@@ -322,8 +322,8 @@ func TestRacksNeedTheirFeatureLevel(t *testing.T) {
 	create.Domain = DomainRack
 	for _, c := range []Body{create, &SetRack{Node: 1, Rack: "a"}, &SetDomain{Vol: 1, Domain: DomainRack},
 		&SetDraining{Node: 1, On: true, Rack: true},
-		&NodeJoin{Name: "n2", Node: statetest.Info(2, int(CapRacks)), Rack: "a"}} {
-		if r := m.Apply(1, c); !errors.Is(r.Err, ErrFeature) || LevelOf(c) != int(CapRacks) {
+		&NodeJoin{Name: "n2", Node: statetest.Info(2, int(capRacks)), Rack: "a"}} {
+		if r := m.Apply(1, c); !errors.Is(r.Err, ErrFeature) || LevelOf(c) != int(capRacks) {
 			t.Errorf("%s at level %d: %v", c.CommandType(), levelMoves, r.Err)
 		}
 	}
@@ -356,7 +356,7 @@ func TestALostRackIsNotRebuiltAutomatically(t *testing.T) {
 	if acts(2*DefaultSpareNs) > 0 {
 		t.Fatal("the disks of rack d are replaced or rebuilt")
 	}
-	m.Must(7, &NodeBoot{Node: 7, Term: 2, Info: statetest.Info(7, int(CapRacks))})
+	m.Must(7, &NodeBoot{Node: 7, Term: 2, Info: statetest.Info(7, int(capRacks))})
 	if early, late := acts(DefaultSpareNs/2), acts(DefaultSpareNs); early > 0 || late == 0 {
 		t.Errorf("after one of its nodes is back: %d actions immediately, %d later", early, late)
 	}
@@ -394,7 +394,7 @@ func TestVotesOutliveAnyRack(t *testing.T) {
 	}
 	for racks, voters := range cases {
 		w := newWorld(t, len(racks), 0)
-		w.State.FeatureLevel, w.p = int(CapRacks), New(Config{})
+		w.State.FeatureLevel, w.p = int(capRacks), New(Config{})
 		w.SetRacks(racks)
 		w.State.Voters.Cur = w.State.Voters.Cur[:min(len(racks), DefaultMaxVoters)] // the first to join
 		for i := range w.v.Members {
@@ -417,7 +417,7 @@ func TestVotesOutliveAnyRack(t *testing.T) {
 func TestVotesReturnToARackThatWasLost(t *testing.T) {
 	const racks = "aaabbbw"
 	w := newWorld(t, len(racks), 0)
-	w.State.FeatureLevel, w.p = int(CapRacks), New(Config{})
+	w.State.FeatureLevel, w.p = int(capRacks), New(Config{})
 	w.SetRacks(racks)
 	w.State.Voters.Cur = w.State.Voters.Cur[:DefaultMaxVoters]
 	for i := range w.v.Members {
@@ -438,7 +438,7 @@ func TestVotesReturnToARackThatWasLost(t *testing.T) {
 		t.Errorf("the votes are in the racks %s: no lost voter of rack b was replaced", during)
 	}
 	for id := raid.NodeID(4); id <= 6; id++ {
-		w.Must(id, &NodeBoot{Node: id, Term: 2, Info: statetest.Info(int(id), int(CapRacks))})
+		w.Must(id, &NodeBoot{Node: id, Term: 2, Info: statetest.Info(int(id), int(capRacks))})
 	}
 	if after := votes(); before != "aabbw" || after != before {
 		t.Errorf("the votes were in the racks %s, and are in %s", before, after)
@@ -460,7 +460,7 @@ func TestRecoveryKnowsMachinesBeforeTheirNodesBoot(t *testing.T) {
 }
 
 func TestADiskThatARecoveryHasMissedMayShareARack(t *testing.T) {
-	for _, level := range []int{int(CapRacks), int(CapFoundDisks)} {
+	for _, level := range []int{int(capRacks), int(capFoundDisks)} {
 		m := inRacks(t, "abc")
 		create := statetest.Create(1, 2, 1, 1<<10)
 		create.Domain = DomainRack
@@ -478,7 +478,7 @@ func TestADiskThatARecoveryHasMissedMayShareARack(t *testing.T) {
 			return &DiskAttach{Disk: 3, Node: s.Nodes[node].ID, Gen: s.Disk(3).AttachGen}
 		}
 		m.Rejects(attach(0), ErrInUse)
-		if !CapFoundDisks.At(level) {
+		if !capFoundDisks.At(level) {
 			m.Rejects(attach(2), ErrInUse)
 			continue
 		}
@@ -497,11 +497,11 @@ func TestASecondRecoverySeparatesTheDiskThatItFinds(t *testing.T) {
 		want      FailureDomain
 		separates bool
 	}{
-		"found beside another shard": {CapFoundDisks, "ab-c", "abac", DomainMachine, true},
-		"found on its own machine":   {CapFoundDisks, "ab-c", "abdc", DomainMachine, false},
-		"too few machines are left":  {CapFoundDisks, "ab-c", "abab", DomainNode, false},
-		"moved by the operator":      {CapFoundDisks, "abdc", "abac", DomainNode, false},
-		"an earlier level":           {CapRacks, "ab-c", "abac", DomainNode, false},
+		"found beside another shard": {capFoundDisks, "ab-c", "abac", DomainMachine, true},
+		"found on its own machine":   {capFoundDisks, "ab-c", "abdc", DomainMachine, false},
+		"too few machines are left":  {capFoundDisks, "ab-c", "abab", DomainNode, false},
+		"moved by the operator":      {capFoundDisks, "abdc", "abac", DomainNode, false},
+		"an earlier level":           {capRacks, "ab-c", "abac", DomainNode, false},
 	} {
 		m := inRacks(t, "----")
 		create := statetest.Create(1, 2, 1, 1<<10)

@@ -12,7 +12,7 @@ import (
 // mirror on disks 1 and 3.
 func twoRooms(t *testing.T) *world {
 	w := newWorld(t, 5, 0)
-	w.State.FeatureLevel, w.p.opt.NoOwnerBalance = int(CapRooms), true
+	w.State.FeatureLevel, w.p.opt.NoOwnerBalance = int(capRooms), true
 	w.Must(1, &DiskRemove{Disk: 5})
 	w.State.Node(5).Witness = true
 	w.SetRacks("aabbw")

@@ -104,7 +104,7 @@ func TestWhereAShardGoes(t *testing.T) {
 		"to a replacement of any class": after(ofClass(ClassSSD, 1, 2, 3, 4), inClassSSD(1, true), replacedBy(3, 5)).
 			expect(to5),
 		"not there at an older level": after(ofClass(ClassSSD, 1, 2, 3, 4), inClassSSD(1, true), replacedBy(3, 5),
-			atLevel(CapClasses)).expect(to4),
+			atLevel(capClasses)).expect(to4),
 		"not to another shard's machine": after(onMachinesNamed("abcad"), domainIs(DomainNode), evacuates(3)).
 			expect(to5),
 		"whatever the failure domain": after(onMachinesNamed("abcad"), domainIs(DomainDisk), evacuates(3)).
@@ -229,7 +229,7 @@ func TestWhyALayoutCannotBePlaced(t *testing.T) {
 			expect("e7.1 as 1+1 " +
 				"needs 2048 MiB in addition to its current shards, and the chosen disks have too little space: " +
 				"choose more disks"),
-		"there are too many shards": after(manyExtents(2100), atLevel(CapMigration), wantsLayout(2, 30, 2)).
+		"there are too many shards": after(manyExtents(2100), atLevel(capMigration), wantsLayout(2, 30, 2)).
 			expect("e7.2 as 30+2 would need 67200 new shards in one step, and the limit is 65536: copy it to a new " +
 				"volume"),
 		"there are too few disks": after(domainIs(DomainDisk), wantsLayout(1, 6, 1)).

@@ -113,7 +113,7 @@ func TestASiteThatIsOffOnlyAdmitsAndReplacesNodes(t *testing.T) {
 		"a voter is lost":           after(lostForAMinute(4)).expect(""),
 		"a non-voter has caught up": after(nonVoter(4)).expect(""),
 		"a node joins":              after(joins).expect("conf 1 n4"),
-		"at an older feature level": after(joins, atLevel(CapSiteOff)).expect(""),
+		"at an older feature level": after(joins, atLevel(capSiteOff)).expect(""),
 		"it leaves again":           after(joins, leaves(4), applies(&DiskRemove{Disk: 4})).expect(""),
 		"a voter is replaced": after(leaves(3), nodeIs(3, func(n *Node) { n.Successor = 4 }), nonVoter(4)).
 			expect("begin [1 2 4]"),
@@ -145,7 +145,7 @@ func TestTheNextStepToSpreadTheVotes(t *testing.T) {
 		"but only two racks vote": after(racks("aab-"), needsRack, nonVoter(4)).expect(gains),
 	}.run(t, func(t *testing.T) *world {
 		w := newWorld(t, 4, 0)
-		atLevel(CapRacks)(w)
+		atLevel(capRacks)(w)
 		return w
 	}, func(w *world) string {
 		return joined(w.p.Plan(w.State, &w.h, &w.v, w.now), func(d Decision) string { return d.Why })

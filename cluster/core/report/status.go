@@ -128,7 +128,6 @@ type DiskStatus struct {
 
 	NeedsRack bool `json:"needs_rack,omitempty"` // it gets no shards until its node has a rack
 
-	// The class is missing before feature level 11.
 	Class membership.DiskClass `json:"class,omitempty"`
 	// What its node finds it to be. That determines Class only when the disk is added.
 	DetectedClass membership.DiskClass `json:"detected_class,omitempty"`
@@ -210,7 +209,6 @@ type VolumeStatus struct {
 	Strict bool   `json:"strict,omitempty"`  // disks confirm the lease before each read
 	CopyOf string `json:"copy_of,omitempty"` // id of the snapshot that it was created to receive
 
-	// The class is missing before feature level 11.
 	Class        membership.DiskClass `json:"class,omitempty"`
 	ClassNamed   bool                 `json:"class_named,omitempty"`   // by an operator, so it binds the volume
 	OutsideClass raid.DiskSet         `json:"outside_class,omitempty"` // disks of other classes with its shards
