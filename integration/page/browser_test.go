@@ -173,13 +173,13 @@ func (b *browser) eval(script string, out any) error {
 }
 
 // click waits until an element is there, and clicks it.
-func (b *browser) click(t *testing.T, selector string) {
+func (b *browser) click(t testing.TB, selector string) {
 	t.Helper()
 	eventually(t, func() error { return b.eval(fmt.Sprintf("document.querySelector(%q).click()", selector), nil) })
 }
 
 // eventually repeats f until it returns nil. An exception in the page ends the test immediately.
-func eventually(t *testing.T, f func() error) {
+func eventually(t testing.TB, f func() error) {
 	t.Helper()
 	wait.NoError(t, func() error {
 		err := f()

@@ -2,23 +2,14 @@ package page
 
 import (
 	"encoding/json"
-	"fmt"
 	"net/http"
-	"os/exec"
-	"path/filepath"
 	"strconv"
 	"testing"
-	"time"
-
-	"golang.org/x/sync/errgroup"
 
 	"clade/cluster/admin"
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/api"
-	"clade/cluster/client"
 	"clade/cluster/core/report"
-	"clade/integration/lab"
-	"clade/integration/wait"
 )
 
 // serveHistory ranks the volumes and disks of a status for any period, with one gap.
@@ -113,62 +104,4 @@ func testRemedies(t *testing.T, b *browser) {
 	b.shows(t, "#problems .what", "the system disks are slow") // no other page has it
 	b.visit(t, "disks/1")
 	b.counts(t, "#problems article", 0)
-}
-
-// serve1000Volumes returns the URL of the web UI of a real node with 1,000 volumes.
-func serve1000Volumes(b *testing.B) string {
-	spec := lab.Spec{Name: "many", Dir: filepath.Join(b.TempDir(), "l"), Nodes: 1, Layout: "1+0", Slots: -1,
-		DiskBytes: 2 << 30}
-	m, err := lab.NewMemory(b.Context(), spec)
-	if err != nil {
-		b.Fatal(err)
-	}
-	b.Cleanup(func() { m.Down() })
-	dir := filepath.Join(spec.Dir, "n1")
-	node, err := client.New(client.Config{Addresses: []string{"unix:" + dir + "/admin.sock"}})
-	if err != nil {
-		b.Fatal(err)
-	}
-	var work errgroup.Group
-	for range 3 {
-		work.Go(exec.Command(program, "shelf", "add", "--dir", dir).Run)
-	}
-	err = work.Wait()
-	work.SetLimit(32)
-	for i := 0; i < 1000 && err == nil; i++ {
-		work.Go(func() error {
-			_, err := node.CreateVolume(b.Context(), api.VolumeSpec{Name: fmt.Sprint("vm", i), SizeBytes: 1 << 20,
-				Labels: map[string]string{"env": "production"}, NoWait: true})
-			return err
-		})
-	}
-	if err := work.Wait(); err != nil {
-		b.Fatal(err)
-	}
-	return wait.For(b, "it is healthy", func() *report.LocalStatus {
-		s, _ := askStatus("--dir=" + dir)
-		return s
-	}, func(s *report.LocalStatus) bool { return s != nil && s.Health == "healthy" }).Page
-}
-
-// BenchmarkPagesWith1000Volumes loads each page from scratch.
-func BenchmarkPagesWith1000Volumes(b *testing.B) {
-	url := serve1000Volumes(b)
-	tab := openBrowser(b)
-	tab.newTab(b)
-	tab.open(b, url)
-	for i, page := range []string{"", "volumes", "volumes/e7.1", "groups", "nodes", "disks", "disks/1", "hosts",
-		"replication", "backups", "history", "events", "alerts"} {
-		b.Run("/"+page, func(b *testing.B) {
-			for n := 0; b.Loop(); n++ {
-				search := fmt.Sprintf("?%d-%d", i, n)
-				tab.open(b, url+"/"+search+"#/"+page)
-				drawn := fmt.Sprintf(`location.search === %q && document.querySelector(".page")?.offsetHeight > 0 &&
-					!document.querySelector(".page").textContent.includes("Loading…")`, search)
-				for done := false; tab.eval(drawn, &done) != nil || !done; {
-					time.Sleep(5 * time.Millisecond)
-				}
-			}
-		})
-	}
 }

@@ -22,7 +22,7 @@ func (b *browser) resize(t *testing.T, width int, scheme string) {
 }
 
 // holds waits until a JavaScript expression is true.
-func (b *browser) holds(t *testing.T, expression string) {
+func (b *browser) holds(t testing.TB, expression string) {
 	t.Helper()
 	eventually(t, func() error {
 		var is bool
@@ -73,7 +73,7 @@ func (b *browser) counts(t *testing.T, selector string, want int) {
 }
 
 // fill replaces the content of a field.
-func (b *browser) fill(t *testing.T, selector, value string) {
+func (b *browser) fill(t testing.TB, selector, value string) {
 	t.Helper()
 	b.holds(t, fmt.Sprintf(`((field) => {
 		field.value = %[2]q;
@@ -84,7 +84,7 @@ func (b *browser) fill(t *testing.T, selector, value string) {
 
 // begin clicks the button with a label inside some element, and fills in the dialog that opens.
 // input has the names and values of fields by turns.
-func (b *browser) begin(t *testing.T, within, label string, input ...string) {
+func (b *browser) begin(t testing.TB, within, label string, input ...string) {
 	t.Helper()
 	b.click(t, fmt.Sprintf("%s [data-action=%q]", within, label))
 	for pair := range slices.Chunk(input, 2) {
@@ -93,14 +93,14 @@ func (b *browser) begin(t *testing.T, within, label string, input ...string) {
 }
 
 // submit presses the main button of the dialog as soon as it is enabled.
-func (b *browser) submit(t *testing.T) {
+func (b *browser) submit(t testing.TB) {
 	t.Helper()
 	b.holds(t, `!document.querySelector("#dialog-go").disabled`)
 	b.click(t, "#dialog-go")
 }
 
 // finish submits the dialog, and waits until the change has been made.
-func (b *browser) finish(t *testing.T) {
+func (b *browser) finish(t testing.TB) {
 	t.Helper()
 	b.submit(t)
 	b.holds(t, `!document.querySelector("#dialog[open] form") || !document.querySelector("#dialog-error").hidden`)
