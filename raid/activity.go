@@ -14,22 +14,14 @@ type Activity struct {
 	// Disks has the verdicts on the node's own disks.
 	Disks []DiskHealth `json:",omitempty"`
 
-	// Bytes may explain the delay of a link. Stalls replace Disks for releases up to level 14.
-	Bytes  int     `json:",omitempty"` // of all requests in flight
-	Stalls []Stall `json:",omitempty"`
+	// Bytes may explain the delay of a link.
+	Bytes int `json:",omitempty"` // of all requests in flight
 }
 
 // ReportsFailingDisk reports whether a verdict may make owners drop a disk. a may be nil.
 func (a *Activity) ReportsFailingDisk() bool {
 	failing := func(h DiskHealth) bool { return h.Verdict != DiskWorking || h.Persistent }
 	return a != nil && slices.ContainsFunc(a.Disks, failing)
-}
-
-// Stall says for how long a disk has recently left a write unacknowledged.
-type Stall struct {
-	Disk    DiskID
-	Ns      int64
-	GraceNs int64 `json:",omitempty"` // see DiskHealth
 }
 
 // DiskVerdict says whether load explains how long a disk takes.

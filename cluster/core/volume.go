@@ -155,11 +155,7 @@ func (n *Node) checkOwners(vols volumes) {
 		n.nvme.followVolume(v, n.lease.Term())
 		if v.Owner != nil {
 			v.Owner.KeepInSyncLists(n.now)
-			v.Owner.DateInSyncLists()
-			v.Owner.PlaceInSyncLists()
-			v.Owner.RecordWatermarks()
 			v.Owner.RecordLostRows(v.Conf.Pool != nil)
-			v.Owner.RevealFloors()
 			if s.Has(membership.CapSalvage) {
 				v.Owner.AllowSalvage()
 			}

@@ -225,11 +225,8 @@ func (o *Owner) proposeDrop() {
 		if x.away.drop == dropDamaged {
 			kind = raid.CmdDamaged
 		}
-		c := raid.VolumeCommand{Kind: kind, Disk: x.id, S: s}
-		if o.lists.watermarks {
-			c.Watermarks = map[raid.DiskID]raid.Watermark{x.id: x.watermark(o.epoch)}
-		}
-		o.propose(c)
+		marks := map[raid.DiskID]raid.Watermark{x.id: x.watermark(o.epoch)}
+		o.propose(raid.VolumeCommand{Kind: kind, Disk: x.id, S: s, Watermarks: marks})
 		x.trackMissed(o.commit, o.queue.batches, &o.shards)
 	}
 	if why == "" {

@@ -36,7 +36,6 @@ type diskQueue struct {
 
 	health        raid.DiskHealth
 	healthUntilNs int64
-	measured      bool // its node sends verdicts
 }
 
 type lateReply struct{ sentNs, answeredNs int64 }

@@ -26,7 +26,6 @@ type fencing struct {
 	behind     raid.DiskSet // disks that lack what others know was committed, if these are too many
 	floor      raid.Floor   // from Raft; only this one may replace a disk's own check of its fence
 	revealed   raid.Floor   // a later floor that the reports have shown
-	reveals    bool         // see RevealFloors
 	salvages   bool         // the cluster has feature level 16: see AllowSalvage
 	// While only an operator or a returning disk can help, the reports are renewed at this time.
 	recheckNs int64
@@ -569,9 +568,7 @@ func (o *Owner) fencingStep() {
 		if o.lists.enabled {
 			c.Begun = begun(o.fence.reports, c.F)
 		}
-		if o.lists.watermarks {
-			c.Watermarks = o.fence.watermarks(o.v, c)
-		}
+		c.Watermarks = o.fence.watermarks(o.v, c)
 		for d, end := range o.fence.chainEnds(o.v) {
 			o.disks.find(d).chain.reported = end
 		}

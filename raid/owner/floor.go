@@ -12,9 +12,6 @@ const finalFloorWaitNs = 5 * second
 // SetFloor gives a new owner the floor that Raft has recorded for the volume.
 func (o *Owner) SetFloor(f raid.Floor) { o.fence.floor = f }
 
-// RevealFloors lets a takeover raise the floor. Call it only if Raft can record the result.
-func (o *Owner) RevealFloors() { o.fence.reveals = true }
-
 // Floor returns a point of this epoch that all in-sync disks have reached, or the zero value.
 func (o *Owner) Floor() raid.Floor {
 	if o.state == raid.OwnerActive {
@@ -36,7 +33,7 @@ func (o *Owner) RevealedFloor() raid.Floor {
 // then outlasts the report that gave it.
 func (f *fencing) revealFloor(v *raid.Volume) {
 	aboveFloor := func(r diskReport) bool { return f.behind.Has(r.disk) && !r.restored }
-	if !f.reveals || v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) {
+	if v.Unsure || !slices.ContainsFunc(f.reports, aboveFloor) {
 		return
 	}
 	insync := v.InSync()

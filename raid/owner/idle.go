@@ -72,11 +72,10 @@ func (l *reader) idle() bool {
 }
 
 func (r *inSyncLists) idleUntilNs(commit raid.Seq) int64 {
-	aging := r.enabled && r.aging
 	switch {
-	case len(r.forward) > 0 || (aging && r.current.Steps() < r.stepsOwed):
+	case len(r.forward) > 0 || (r.enabled && r.current.Steps() < r.stepsOwed):
 		return 0
-	case aging && r.needsStep(commit):
+	case r.enabled && r.needsStep(commit):
 		return r.beatNs
 	}
 	return math.MaxInt64

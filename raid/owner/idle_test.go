@@ -120,7 +120,6 @@ func TestWhichUpkeepWakesAnOwner(t *testing.T) {
 		}
 	}
 	lists := func() { w.o.KeepInSyncLists(tr.now) }
-	steps := func() { w.o.DateInSyncLists() }
 	returned := func() { tr.drop(diskC); tr.restore(diskC) }
 	for _, c := range []struct {
 		name    string
@@ -128,10 +127,9 @@ func TestWhichUpkeepWakesAnOwner(t *testing.T) {
 		wantMs  int64
 	}{
 		{"an unsent commit point", func() { w.write(0, 2) }, 20},
-		{"a step of the in-sync list", written(lists, steps), 400},
-		{"lists without steps", written(lists), never},
-		{"steps without lists", written(steps), never},
-		{"all steps are taken", func() { written(lists, steps)(); tr.pass(second) }, never},
+		{"a step of the in-sync list", written(lists), 400},
+		{"no lists", written(), never},
+		{"all steps are taken", func() { written(lists)(); tr.pass(second) }, never},
 		{"a long history", func() { longHistory(); w.shelve = only(CmdHistTrim); lists() }, 0},
 		{"a history that cannot be trimmed yet", longHistory, never},
 		{"holes", func() { tr.change(withHoles) }, 0},

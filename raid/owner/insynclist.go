@@ -25,9 +25,6 @@ type inSyncLists struct {
 	lastRemoval   uint64               // number of the newest list that removes a disk
 	removalStored bool                 // all of W has that list or a later one
 	forward       []raid.RolledForward // the previous epoch's writes: answered when all of W has started
-	aging         bool                 // see stepIfDue
-	places        bool                 // lists also record the placement of the shards
-	watermarks    bool                 // see RecordWatermarks
 	fills         bool                 // see RecordFills
 	stepsOwed     uint64               // steps that the list needs before a disk is named: see outdate
 	steppedAt     raid.Seq             // commit point at the last step
@@ -51,10 +48,8 @@ func (c *listDelivery) stored() { c.storedNo = max(c.storedNo, c.sentNo) }
 
 // first makes the first in-sync list of an epoch.
 func (r *inSyncLists) first(v *raid.Volume, in raid.DiskSet) {
-	r.current, r.lastRemoval, r.removalStored = raid.InSyncList{Epoch: v.Epoch, No: 1, In: in}, 1, false
-	if r.places {
-		r.current.Places = v.Places()
-	}
+	r.current = raid.InSyncList{Epoch: v.Epoch, No: 1, In: in, Places: v.Places()}
+	r.lastRemoval, r.removalStored = 1, false
 }
 
 // change makes a new in-sync list if the in-sync disks have changed.
@@ -92,7 +87,7 @@ func (r *inSyncLists) needsStep(commit raid.Seq) bool { return commit != r.stepp
 func (r *inSyncLists) stepIfDue(l disks, t *progress) bool {
 	r.planStep(t)
 	due := (r.beatNs != 0 && t.now >= r.beatNs) || r.current.Steps() < r.stepsOwed
-	if !r.enabled || !r.aging || !due || !r.storedByAll(l, r.current.No) {
+	if !r.enabled || !due || !r.storedByAll(l, r.current.No) {
 		return false
 	}
 	r.raiseFloor(l)
@@ -115,7 +110,7 @@ func (r *inSyncLists) planStep(t *progress) {
 // a lost disk, and an older state would mistake the lost disk for the one that the lists name. Two
 // steps must therefore pass before the next disk is named, which makes the lost disk look outdated.
 func (r *inSyncLists) outdate() {
-	if r.enabled && r.aging {
+	if r.enabled {
 		r.stepsOwed = r.current.Steps() + 2
 	}
 }
@@ -182,8 +177,7 @@ func (r *inSyncLists) answerable(l disks) (out []raid.RolledForward) {
 	return out
 }
 
-// KeepInSyncLists starts the use of in-sync lists: the cluster has reached feature level 7. Nothing
-// commits until all of W has the first one.
+// KeepInSyncLists starts the use of in-sync lists. Nothing commits until all of W has the first one.
 func (o *Owner) KeepInSyncLists(nowNs int64) {
 	if o.lists.enabled { // the node repeats this call without waking the volume, so no timer may expire
 		return
@@ -195,14 +189,6 @@ func (o *Owner) KeepInSyncLists(nowNs int64) {
 		o.sendInSyncList()
 	}
 }
-
-// DateInSyncLists makes the lists reveal disks that were restored from old images: the cluster has
-// reached feature level 8.
-func (o *Owner) DateInSyncLists() { o.lists.aging = true }
-
-// PlaceInSyncLists makes the lists of this epoch record the placement of the shards: the cluster
-// has reached feature level 9, which introduced migrations.
-func (o *Owner) PlaceInSyncLists() { o.lists.places = true }
 
 // sendInSyncList sends the current list to every reachable disk that has an older one. That
 // includes stale disks, because any disk may be the only one to survive. A disk must learn that it

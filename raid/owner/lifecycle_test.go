@@ -371,9 +371,3 @@ func TestADeadOwnerReleasesWithoutWaitingForItsLastProposal(t *testing.T) {
 	tr.run()
 	expect(t, "released epoch", tr.v.Released, tr.v.Epoch)
 }
-
-func TestOlderNodesAreSentNoStepsOfTheInSyncList(t *testing.T) {
-	tr, w := writtenTrace(t)
-	expect(t, "the first list", sent[*ReqInSyncList](w, func() { w.o.KeepInSyncLists(tr.now) }), "A B C")
-	expect(t, "steps", sentWithin[*ReqInSyncList](w, 600*ms), "")
-}

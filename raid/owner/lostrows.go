@@ -9,8 +9,7 @@ import (
 // The owner records in Raft how many rows scrubbing has found lost. Otherwise a damaged volume
 // would look healthy after a power failure, until the next pass reached those rows.
 
-// RecordLostRows tells the owner that all nodes understand raid.CmdLost. mapped says that the
-// volume has a block map.
+// RecordLostRows starts that, and tells the owner whether the volume has a block map.
 func (o *Owner) RecordLostRows(mapped bool) {
 	o.scrub.mapped = mapped
 	if o.scrub.records {

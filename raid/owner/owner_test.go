@@ -145,8 +145,6 @@ func (h *history) takeover() {
 		Contents: Contents{Written: written}}, v, h.now)
 	if h.rosters {
 		w.o.KeepInSyncLists(h.now)
-		w.o.DateInSyncLists()
-		w.o.RecordWatermarks()
 	}
 	w.seen, w.epoch = len(h.versions), v.Epoch
 	h.worlds = append(h.worlds, w)
@@ -398,8 +396,6 @@ func (h *history) stepOnce() {
 		h.rosters = true
 		for _, w := range h.worlds {
 			w.o.KeepInSyncLists(h.now)
-			w.o.DateInSyncLists()
-			w.o.RecordWatermarks()
 		}
 	}
 	if !h.healthy {

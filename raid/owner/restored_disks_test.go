@@ -78,23 +78,20 @@ func aReplacedDiskIsAnOldCopy(t testing.TB) {
 // batches that the newest disk knows to be committed. No k disks are consistent, so the volume is
 // not served, and the owner names the outdated disks.
 func TestDisksOfDifferentTimes(t *testing.T) {
-	// Only an owner that can raise the floor keeps the volume while it waits.
-	for noFloors, want := range map[bool]OwnerState{true: OwnerDead, false: OwnerFencing} {
-		tr := newTrace21(t)
-		tr.rosters, tr.noFloors = true, noFloors
-		w := tr.serve()
-		copies := slices.Clone(tr.disks)
-		for i, m := range tr.disks {
-			tr.writesFor(w, 3, byte(10*i+1))
-			copies[i] = m.Copy()
-		}
-		w.kill()
-		tr.disks = copies
-		w = tr.takeover()
-		tr.pass(10 * second)
-		i := slices.IndexFunc(w.events, func(e OwnerEvent) bool { return e.Kind == EventBehind })
-		if w.o.State() != want || i < 0 || !slices.Equal(w.events[i].Disks, DiskSet{diskA, diskB}) {
-			t.Fatalf("state %v, want %v; events: %+v", w.o.State(), want, w.events)
-		}
+	tr := newTrace21(t)
+	tr.rosters = true
+	w := tr.serve()
+	copies := slices.Clone(tr.disks)
+	for i, m := range tr.disks {
+		tr.writesFor(w, 3, byte(10*i+1))
+		copies[i] = m.Copy()
+	}
+	w.kill()
+	tr.disks = copies
+	w = tr.takeover()
+	tr.pass(10 * second)
+	i := slices.IndexFunc(w.events, func(e OwnerEvent) bool { return e.Kind == EventBehind })
+	if w.o.State() != OwnerFencing || i < 0 || !slices.Equal(w.events[i].Disks, DiskSet{diskA, diskB}) {
+		t.Fatalf("state %v; events: %+v", w.o.State(), w.events)
 	}
 }

@@ -58,7 +58,6 @@ func TestWhatRevealsAFloor(t *testing.T) {
 	var c takeoverCase
 	for name, prevent := range map[string]func(){
 		"":                            func() {},
-		"Raft cannot record it":       func() { c.reveals = false },
 		"Raft may be outdated":        func() { c.v.Unsure = true },
 		"the floor shows the images":  func() { c.floor = raid.Floor{Epoch: 2, Steps: 1, Seq: 5} },
 		"disk 1 is damaged":           func() { c.disk[1].Damaged = true },
@@ -70,7 +69,6 @@ func TestWhatRevealsAFloor(t *testing.T) {
 		"one step may be in progress": func() { c.disk[1].InSyncList.No -= 2 },
 	} {
 		c.reset()
-		c.reveals = true
 		c.list(2, 3, 1, 2, 3)
 		for _, image := range []*raid.Report{c.disk[2], c.disk[3]} {
 			image.Commit = 4

@@ -190,7 +190,7 @@ func (o *Owner) filledReply(x *disk, r *raid.DiskReply) {
 	// Its chain now ends there or later: if the disk falls back behind that, it has lost data (B:
 	// C15, C26).
 	x.chain.confirmed = max(x.chain.confirmed, r.Seq)
-	if o.lists.watermarks && j.total > 0 && o.suspendedNs == 0 {
+	if j.total > 0 && o.suspendedNs == 0 {
 		o.lists.outdate() // an image that was taken during the resync lacks some of the copies
 	}
 	// Commits wait for it from now on; InSync is proposed only when it has caught up (B: C8).

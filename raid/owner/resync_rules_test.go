@@ -14,7 +14,6 @@ func rejoining() (*Owner, *disk) {
 	v.Members[2] = raid.Member{Disk: 3, Stale: 5}
 	o := New(Config{}, v, second)
 	o.KeepInSyncLists(second)
-	o.DateInSyncLists()
 	o.state, o.commit, o.next = raid.OwnerActive, 9, 10
 	o.fence.choice = &choice{}
 	o.lists.first(v, v.InSync())
@@ -95,14 +94,6 @@ func TestAnEmptyDiskIsNamedOnlyAfterTwoStoredSteps(t *testing.T) {
 	}
 	if o.KeepInSyncLists(second); !o.lists.mayName(x, o.disks) {
 		t.Error("the disk is never named")
-	}
-}
-
-func TestListsTakeNoStepsBeforeAllNodesKnowThem(t *testing.T) {
-	o, x := rejoining()
-	o.lists.aging = false
-	if o.lists.outdate(); o.lists.stepIfDue(o.disks, &o.progress) || !o.lists.mayName(x, o.disks) {
-		t.Errorf("lists: %+v", o.lists)
 	}
 }
 
@@ -214,9 +205,8 @@ func TestARefusedCopyIsRepeatedOnlyIfItWasPartial(t *testing.T) {
 
 func TestListsRecordThePlacementAndStepOnlyAfterWrites(t *testing.T) {
 	o, _ := rejoining()
-	o.lists = inSyncLists{aging: true}
-	o.PlaceInSyncLists()
-	o.KeepInSyncLists(second) // an upgrade finishes while the volume is served
+	o.lists = inSyncLists{}
+	o.KeepInSyncLists(second)
 	if l := o.lists.current; l.Places != o.v.Places() || !slices.Equal(l.In, raid.DiskSet{1, 2}) {
 		t.Errorf("the first list is %+v", l)
 	}
@@ -546,11 +536,9 @@ func TestWhenTheEndOfAResyncOutdatesImages(t *testing.T) {
 		"":                 func(*Owner, *join) {},
 		"nothing copied":   func(_ *Owner, j *join) { j.total = 0 },
 		"suspended":        func(o *Owner, _ *join) { o.suspendedNs = 1 },
-		"before level 12":  func(o *Owner, _ *join) { o.lists.watermarks = false },
 		"without any list": func(o *Owner, _ *join) { o.lists.enabled = false },
 	} {
 		o, x := rejoining()
-		o.RecordWatermarks()
 		o.resyncStep()
 		j := o.joins[0]
 		j.total = 1

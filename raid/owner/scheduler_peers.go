@@ -46,11 +46,6 @@ func (p *Scheduler) Activity(nowNs int64, disks []raid.DiskHealth) *raid.Activit
 		a.Queueing = a.Queueing || q.busy(nowNs)
 	}
 	p.noteVerdicts(nowNs, &a)
-	for _, h := range disks {
-		if h.WriteNs > queuedNs || h.GraceNs > second {
-			a.Stalls = append(a.Stalls, raid.Stall{Disk: h.Disk, Ns: h.WriteNs, GraceNs: h.GraceNs})
-		}
-	}
 	if a.Queueing {
 		p.cluster.queueingUntilNs = nowNs + queueingLifeNs
 	} else if len(a.Classes)+len(a.Disks)+a.Bytes == 0 {
@@ -89,21 +84,12 @@ func (p *Scheduler) unmeasuredHosts() bool {
 	return p.nowNs < p.cluster.peersBusyUntilNs && p.cluster.loadedReports < busyReports
 }
 
-// noteVerdicts passes a node's verdicts and backlog to the owners. A disk whose node runs an older
-// release gets the longest grace period that such nodes report.
+// noteVerdicts passes a node's verdicts and backlog to the owners.
 func (p *Scheduler) noteVerdicts(nowNs int64, a *raid.Activity) {
 	p.cluster.linkDelay.Add(min(int64(a.Bytes)*linkNsPerByte, linkDelayMaxNs), nowNs/linkMemory)
 	for _, h := range a.Disks {
 		if q := p.queues[h.Disk]; q != nil {
 			q.health = h
-			q.healthUntilNs = nowNs + verdictLifeNs
-			q.measured = true
-		}
-	}
-	for _, s := range a.Stalls {
-		q := p.queues[s.Disk]
-		if q != nil && !q.measured && (s.GraceNs >= q.health.GraceNs || nowNs >= q.healthUntilNs) {
-			q.health.GraceNs = min(s.GraceNs, slackMaxNs)
 			q.healthUntilNs = nowNs + verdictLifeNs
 		}
 	}

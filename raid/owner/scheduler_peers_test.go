@@ -34,7 +34,7 @@ func TestWhatANodeTellsOthersAboutItsLoad(t *testing.T) {
 			}
 		}},
 		{"a queue that has drained", "nothing", func() { p = &Scheduler{}; p.queues.of(1).answered(0, 8*second) }},
-		{"verdicts", "[] stalls [2 3]", func() {
+		{"verdicts", "[] verdicts 3", func() {
 			p = &Scheduler{}
 			disks = []raid.DiskHealth{{Disk: 1}, {Disk: 2, GraceNs: 2 * second},
 				{Disk: 3, DiskSpeed: raid.DiskSpeed{WriteNs: second}}}
@@ -65,29 +65,10 @@ func activityText(a *raid.Activity) string {
 	if a.Queueing {
 		text += " queueing"
 	}
-	var stalled []raid.DiskID
-	for _, s := range a.Stalls {
-		stalled = append(stalled, s.Disk)
-	}
-	if stalled != nil {
-		text += fmt.Sprint(" stalls ", stalled)
+	if len(a.Disks) > 0 {
+		text += fmt.Sprint(" verdicts ", len(a.Disks))
 	}
 	return text
-}
-
-func TestADiskOfAnOlderNodeGetsTheLongestRecentGrace(t *testing.T) {
-	var p Scheduler
-	x := &disk{id: 1, drive: drive{queue: p.queues.of(1)}}
-	hear := func(nowNs, graceNs int64) int64 {
-		p.PeerActivity(nowNs, &raid.Activity{Stalls: []raid.Stall{{Disk: 1, GraceNs: graceNs}, {Disk: 9}}})
-		return x.health(nowNs).GraceNs / second
-	}
-	expect(t, "a report", hear(second, 4*second), 4)
-	expect(t, "a longer one", hear(second, 6*second), 6)
-	expect(t, "a shorter one", hear(2*second, 3*second), 6)
-	expect(t, "after the longer one has expired", hear(4*second, 3*second), 3)
-	p.PeerActivity(4*second, &raid.Activity{Disks: []raid.DiskHealth{{Disk: 1, GraceNs: 2 * second}}})
-	expect(t, "after a verdict of its own node", hear(4*second, 9*second), 2)
 }
 
 // stepsBegun returns how many steps of a transfer may begin simultaneously, up to 50.

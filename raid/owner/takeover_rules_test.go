@@ -369,7 +369,6 @@ func (c *takeoverCase) candidate() *Owner {
 	o := New(Config{}, c.v, second)
 	o.SetFloor(c.floor)
 	o.KeepInSyncLists(second)
-	o.RecordWatermarks()
 	o.NodeAlive(second, nil)
 	for d := range c.disk {
 		o.Connected(second, d, true)

@@ -20,7 +20,6 @@ func migrateA(t testing.TB) (*trace, *tracedOwner) {
 	tr := newTrace21(t)
 	tr.rosters, tr.salvages = true, true
 	w := tr.takeover()
-	w.o.PlaceInSyncLists()
 	tr.run()
 	for block := range 4 {
 		w.write(block, byte(10+block))
@@ -33,7 +32,6 @@ func migrateA(t testing.TB) (*trace, *tracedOwner) {
 	v.Dests = []DestShard{{Placement: Placement{Disk: diskD, Gen: 2}}}
 	tr.set(v)
 	w = tr.takeover()
-	w.o.PlaceInSyncLists()
 	w.o.RecordFills()
 	return tr, w
 }

@@ -35,7 +35,6 @@ type trace struct {
 	scrub     ScrubStatus
 	floor     Floor
 	salvages  bool // as from feature level 16 on
-	noFloors  bool // as below feature level 15
 	distance  func(DiskID) Distance
 	configure func(*Config)
 	want      map[int]byte // by block: what the last acknowledged write left there
@@ -124,11 +123,6 @@ func (tr *trace) takeover() *tracedOwner {
 	w.o.SetFloor(tr.floor)
 	if tr.rosters {
 		w.o.KeepInSyncLists(tr.now)
-		w.o.DateInSyncLists()
-		w.o.RecordWatermarks()
-	}
-	if tr.rosters && !tr.noFloors {
-		w.o.RevealFloors()
 	}
 	if tr.salvages {
 		w.o.AllowSalvage()

@@ -44,8 +44,6 @@ func aDiskGetsTheTimeThatLoadExplains(t testing.TB) {
 		"no verdict":     {&Activity{Bytes: 16 << 20}, second},
 		"saturated disk": {verdictOnC(DiskHealth{GraceNs: 7 * second}), 7 * second},
 		"upper limit":    {verdictOnC(DiskHealth{GraceNs: 50 * second}), 30 * second},
-		"older node":     {&Activity{Stalls: []Stall{{Disk: diskC, GraceNs: 4 * second}}}, 4 * second},
-		"older observer": {&Activity{Disks: stuck, Stalls: []Stall{{Disk: diskC, GraceNs: 4 * second}}}, second},
 		"saturated link": {&Activity{Bytes: 16 << 20, Disks: prompt}, 12 * second},
 		"idle link":      {&Activity{Disks: prompt}, second},
 		"stuck disk":     {&Activity{Bytes: 16 << 20, Disks: stuck}, second},

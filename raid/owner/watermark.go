@@ -2,9 +2,6 @@ package owner
 
 import "clade/raid"
 
-// RecordWatermarks tells the owner that all nodes understand raid.Watermark.
-func (o *Owner) RecordWatermarks() { o.lists.watermarks = true }
-
 // watermark returns what a disk that is being dropped has confirmed in this epoch.
 func (x *disk) watermark(epoch raid.Epoch) raid.Watermark {
 	stored := raid.InSyncList{No: x.list.storedNo}
