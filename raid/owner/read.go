@@ -152,7 +152,7 @@ func (o *Owner) sendReads() {
 // sendRead sends a Read. All its blocks have one role in one region.
 func (o *Owner) sendRead(out *readOut, count uint32, asOf raid.Seq) {
 	out.id, out.sentNs = o.newID(), o.now
-	out.x.witness.ask(o.now, out.id)
+	out.x.witness.ask(question{id: out.id, atNs: o.now, long: count >= longReadBlocks})
 	o.reads.inFlight.add(out)
 	*out.req = raid.ReqRead{Envelope: raid.Envelope{ID: out.id}, S: asOf, Touch: out.x.chain.touch, Extent: out.ext,
 		Gen: o.geo.Placement(raid.RowKey{Extent: out.ext, Block: out.first}, out.role).Gen, First: out.first,

@@ -15,6 +15,9 @@ const (
 	// verifyAgainNs is when a disk is asked again, since it may have refused a Read. A late answer
 	// still counts: disks that are slower than this would otherwise never confirm anything.
 	verifyAgainNs = 100 * ms
+	// longReadBlocks is the length from which a Read takes much longer than a Verify. A stream
+	// whose reads waited for the Reads that they have triggered would lose its read-ahead.
+	longReadBlocks = 64
 )
 
 // confirmation is what a read needs of the disks besides its data.
@@ -36,10 +39,11 @@ type witness struct {
 type question struct {
 	id   uint64
 	atNs int64
+	long bool // no read should wait for its answer only to be confirmed
 }
 
-func (w *witness) ask(nowNs int64, id uint64) {
-	w.asked = question{id, nowNs}
+func (w *witness) ask(q question) {
+	w.asked = q
 	w.hear(0)
 }
 
@@ -160,7 +164,7 @@ func (o *Owner) verifyStep() {
 func (o *Owner) verifyExtent(extent uint32, after uint64) {
 	asked := func(x *disk) bool {
 		w := &x.witness
-		return w.heard > after || (w.asked.id > after && o.now-w.asked.atNs < verifyAgainNs)
+		return w.heard > after || (w.asked.id > after && !w.asked.long && o.now-w.asked.atNs < verifyAgainNs)
 	}
 	expected := func(x *disk) bool { return x.witness.heard > after || (asked(x) && !x.witness.slow(o.now)) }
 	better := func(x, than *disk) bool {
@@ -180,7 +184,7 @@ func (o *Owner) verifyExtent(extent uint32, after uint64) {
 			o.demandAnswers(extent, expected)
 			return
 		}
-		next.witness.ask(o.now, o.newID())
+		next.witness.ask(question{id: o.newID(), atNs: o.now})
 		o.ask(next, next.witness.asked.id, &raid.ReqVerify{})
 	}
 }

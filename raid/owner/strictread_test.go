@@ -122,6 +122,21 @@ func TestAStrictReadAsksOnlyTheDisksThatItNeeds(t *testing.T) {
 	expect(t, "questions beside Reads of A and B", sent[*ReqVerify](w, readBoth), "")
 }
 
+// As in a stream, whose reads find their data, but cause long Reads further ahead.
+func TestAStrictReadDoesNotWaitForTheLongReadsOfOthers(t *testing.T) {
+	const unit = 128
+	tr := newTrace(t, Layout{K: 2, M: 1, UnitBytes: unit * BlockBytes})
+	tr.strict = true
+	w := tr.serve()
+	w.o.SetCacheBytes(16 << 20)
+	w.write(0, 1)
+	w.held = is[*ReqRead]
+	cached, long := w.beginRead(0, 1), w.beginTransfer(unit/2, unit)
+	tr.run()
+	expect(t, "the cached read", w.done[cached].Kind, DoneRead)
+	expect(t, "the long read", w.done[long].Kind, 0)
+}
+
 func TestASlowDiskDelaysOnlyTheFirstStrictRead(t *testing.T) {
 	tr, w := strictTrace(t)
 	w.held = to[*ReqVerify](diskB)
