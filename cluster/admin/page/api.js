@@ -21,7 +21,13 @@ export const path = (...segments) => `/v1/${segments.map(encodeURIComponent).joi
  * @type {Map<string, string>}
  */
 const plans = new Map();
-export const forgetPlans = () => plans.clear();
+/** @type {Promise<Status> | null} shared by the dry runs of one preview, which may cover hundreds of volumes */
+let previewStatus = null;
+
+export function forgetPlans() {
+  plans.clear();
+  previewStatus = null;
+}
 
 /**
  * request returns the decoded answer. An error carries the HTTP status and the API's error code,
@@ -32,7 +38,7 @@ export const forgetPlans = () => plans.clear();
  */
 export async function request(method, to, options = {}) {
   const { body, query = {} } = options;
-  if (method !== "GET") await checkUnchanged(method, to);
+  if (method !== "GET") await checkUnchanged(method, to, Boolean(query.dry_run));
   /** @type {Record<string, string>} */
   const headers = method === "GET" ? {} : { "Content-Type": "application/json" };
   if (token()) {
@@ -78,20 +84,29 @@ export function noteDialog() {
 }
 
 /**
+ * latestStatus returns a status that includes every committed change.
+ * @param {Record<string, string>} query
+ * @returns {Promise<Status>}
+ */
+async function latestStatus(query) {
+  await request("GET", "/v1/sync").catch((e) => {
+    if (e.status !== 409) throw e; // a node that refuses the barrier refuses the change too
+  });
+  return request("GET", "/v1/status", { query });
+}
+
+/**
  * checkUnchanged refuses to change a volume that the user has chosen by an outdated name, or to delete
  * one with outdated labels. The page may have been drawn from a node that lagged behind its cluster.
  * @param {string} method
  * @param {string} to
+ * @param {boolean} dry
  */
-async function checkUnchanged(method, to) {
+async function checkUnchanged(method, to, dry) {
   const id = Number(to.match(/^\/v1\/volumes\/id%3A(\d+)/)?.[1]);
   const was = seen.find((v) => v.id === id);
   if (!was) return;
-  await request("GET", "/v1/sync").catch((e) => {
-    if (e.status !== 409) throw e; // a node that refuses the barrier refuses the change too
-  });
-  /** @type {Status} */
-  const status = await request("GET", "/v1/status", { query: { volume: `id:${id}` } });
+  const status = await (dry ? (previewStatus ??= latestStatus({})) : latestStatus({ volume: `id:${id}` }));
   const now = status.volumes?.find((v) => v.id === id) ?? was; // the change itself reports a deletion
   if (now.trash && !was.trash) return; // likewise
   const advice = "Close this dialog, and choose again.";
