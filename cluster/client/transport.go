@@ -94,11 +94,14 @@ func (e *eitherScheme) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	resp, err := plainTransport().RoundTrip(req)
 	// Only the TLS layer of a node, which has not read the request, answers in HTTP/1.0.
-	if err != nil || resp.StatusCode != http.StatusBadRequest || resp.ProtoAtLeast(1, 1) || req.GetBody == nil {
+	if err != nil || resp.StatusCode != http.StatusBadRequest || resp.ProtoAtLeast(1, 1) {
 		return resp, err
 	}
-	_ = resp.Body.Close() // it only names the mistake
 	e.needsTLS.Store(true)
+	if req.GetBody == nil { // only the caller can repeat a stream
+		return resp, nil
+	}
+	_ = resp.Body.Close() // it only names the mistake
 	if again.Body, err = req.GetBody(); err != nil {
 		return nil, err
 	}

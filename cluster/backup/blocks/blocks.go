@@ -5,6 +5,7 @@ package blocks
 
 import (
 	"bufio"
+	"bytes"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -106,11 +107,16 @@ func (s Snapshot) step(ctx context.Context, q wire.TransferRequest, data, into [
 	if err != nil {
 		return nil, err
 	}
+	line = append(line, '\n')
 	path := fmt.Sprint(lowlevel.PathBlocks, "?volume=", s.Volume)
 	reply := &wire.TransferReply{}
 	err = s.Client.Failover(ctx, func(node *client.Client) error {
-		body := &lentBody{parts: net.Buffers{append(line, '\n'), data}}
-		defer body.revoke()
+		var body io.Reader = bytes.NewReader(line) // which net/http can send again
+		if len(data) > 0 {
+			lent := &lentBody{parts: net.Buffers{line, data}}
+			defer lent.revoke()
+			body = lent
+		}
 		ctx, cancel := context.WithTimeout(ctx, batchTimeout)
 		defer cancel()
 		resp, err := node.Open(ctx, http.MethodPost, path, body)
