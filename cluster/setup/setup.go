@@ -597,6 +597,9 @@ func (d *door) rehearse(ctx context.Context, request mesh.Hello, out *Prepared) 
 
 // checkFit returns an error if the cluster cannot support the new node's settings.
 func checkFit(opt *JoinOptions, cfg *config.Config, mtus []int, w *mesh.Welcome) error {
+	if opt.Rack != "" && w.Feature < membership.MinServingLevel { // that node may ignore the rack
+		return refusal.New("upgrade all nodes first", "the cluster's node runs a release that is too old for --rack")
+	}
 	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(cfg)); err != nil {
 		return err
 	}
