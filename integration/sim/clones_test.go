@@ -20,6 +20,6 @@ func TestCloneSeeds(t *testing.T) {
 func TestAFullCloneGetsTheSpaceOfOtherVolumes(t *testing.T) {
 	var total totals
 	total.run(t, 10000338800152, options{only: true, level: 16, features: featClone | featSnap | featFull |
-		featControl | featStand | featSpare | featRecover | featMove})
+		featStand | featSpare | featRecover | featMove | featHardDisks})
 	total.expect(t, "snapshot deleted for a full clone")
 }
