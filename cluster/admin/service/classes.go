@@ -36,7 +36,7 @@ func (s Classes) List(ctx context.Context) ([]api.Class, error) {
 
 // UpdateDisk changes the class of a disk.
 func (s Classes) UpdateDisk(ctx context.Context, id string, change api.DiskUpdate) (*api.Disk, error) {
-	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	_, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
 	if err == nil {
 		err = checkDiskClass(change.Class)
 	}
@@ -47,7 +47,8 @@ func (s Classes) UpdateDisk(ctx context.Context, id string, change api.DiskUpdat
 	if _, err := s.cluster.propose(ctx, c); err != nil {
 		return nil, err
 	}
-	if st, d, err = lookUp(ctx, s.cluster.latest, findDisk, id); err != nil {
+	st, d, err := lookUp(ctx, s.cluster.latest, findDisk, id)
+	if err != nil {
 		return nil, err
 	}
 	return new(st.diskOf(d)), nil
