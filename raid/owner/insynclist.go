@@ -177,7 +177,7 @@ func (r *inSyncLists) answerable(l disks) (out []raid.RolledForward) {
 	return out
 }
 
-// KeepInSyncLists starts the use of in-sync lists. Nothing commits until all of W has the first one.
+// KeepInSyncLists starts the use of in-sync lists. Nothing commits until all of W has the first.
 func (o *Owner) KeepInSyncLists(nowNs int64) {
 	if o.lists.enabled { // the node repeats this call without waking the volume, so no timer may expire
 		return
