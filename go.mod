@@ -16,10 +16,10 @@ require (
 	github.com/jedib0t/go-pretty/v6 v6.10.0
 	github.com/klauspost/compress v1.21.1
 	github.com/klauspost/cpuid/v2 v2.4.2
-	github.com/klauspost/reedsolomon v1.15.0
+	github.com/klauspost/reedsolomon v1.15.1
 	github.com/mdlayher/raw v0.1.0
 	github.com/minio/minio-go/v7 v7.4.1
-	github.com/moby/sys/mountinfo v0.8.0
+	github.com/moby/sys/mountinfo v0.8.1
 	github.com/pelletier/go-toml/v2 v2.4.3
 	github.com/prometheus/client_golang v1.25.0
 	github.com/prometheus/client_model v0.6.3
