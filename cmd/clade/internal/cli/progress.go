@@ -101,8 +101,8 @@ func (p *Progress) Finish() {
 	}
 }
 
-// IsTerminal reports whether a person reads what is written.
-func IsTerminal(w io.Writer) bool {
-	f, ok := w.(*os.File)
+// IsTerminal reports whether a person is at the other end of a standard stream.
+func IsTerminal[S any](stream S) bool {
+	f, ok := any(stream).(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

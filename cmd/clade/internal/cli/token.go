@@ -2,11 +2,9 @@ package cli
 
 import (
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"clade/cluster/local/datadir"
 )
@@ -14,7 +12,7 @@ import (
 // ReadInvitation reads the token of an invitation from standard input. The token may follow the
 // command that redeems it, because people copy the whole line.
 func ReadInvitation(cmd *cobra.Command, command string) (string, error) {
-	if in, ok := cmd.InOrStdin().(*os.File); ok && term.IsTerminal(int(in.Fd())) {
+	if IsTerminal(cmd.InOrStdin()) {
 		fmt.Fprint(cmd.ErrOrStderr(), "token: ")
 	}
 	line, err := datadir.FirstLine(cmd.InOrStdin())

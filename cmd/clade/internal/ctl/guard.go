@@ -22,7 +22,7 @@ func (f *confirmation) guard(cmd *cobra.Command, loss string) error {
 	case loss == "":
 	case f.yes:
 		warn(cmd, loss)
-	case !atTerminal(cmd.InOrStdin()):
+	case !cli.IsTerminal(cmd.InOrStdin()):
 		return refusal.Fail(refusal.Refused, "To confirm: "+cli.With(cmd, "--yes"), "%s Nothing was changed.", loss)
 	default:
 		if err := cli.Confirm(cmd, false, "%s", cli.Wrap(loss, "  ", cli.Columns)); err != nil {

@@ -81,7 +81,7 @@ func (f *moveFlags) begin(cmd *cobra.Command, t *Target, c membership.Body, its 
 		return t.do(func(c *client.Client) error { return f.request(c, api.ActionOptions{DryRun: dryRun}) })
 	}
 	// Nothing is lost, and it can be taken back: so scripts need no --yes.
-	if atTerminal(cmd.InOrStdin()) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
+	if cli.IsTerminal(cmd.InOrStdin()) && !f.yes && (len(out.Moves) > 0 || f.warning != "") {
 		if !f.undo { // the answer holds for the dry run of the same request
 			if err := send(true); err != nil {
 				return outcome{}, err

@@ -25,7 +25,7 @@ func (a *action) addFlags(cmd *cobra.Command) {
 	cli.DryRunFlag(cmd, &a.dryRun, "only show what would happen")
 }
 
-func (a *action) mayAsk(cmd *cobra.Command) bool { return !a.yes && atTerminal(cmd.InOrStdin()) }
+func (a *action) mayAsk(cmd *cobra.Command) bool { return !a.yes && cli.IsTerminal(cmd.InOrStdin()) }
 
 // run shows the result of a dry run, and asks if that has warnings. Then it executes the action.
 func (a *action) run(cmd *cobra.Command, env *commandEnv,

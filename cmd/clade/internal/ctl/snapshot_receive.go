@@ -86,7 +86,7 @@ temporary snapshots or recovery points, and does not count before-rollback snaps
 				return abortReceive(cmd, env, args[0])
 			case where:
 				return printWhere(cmd, env, args[0])
-			case atTerminal(cmd.InOrStdin()):
+			case cli.IsTerminal(cmd.InOrStdin()):
 				return refusal.Fail(refusal.Usage, "Put before it: clade snapshot send VOLUME@NAME |, or add: < FILE", "a snapshot is not read from a terminal")
 			}
 			defer env.node.notices.onInterrupt("Hosts cannot use a partly received volume until you resume " +

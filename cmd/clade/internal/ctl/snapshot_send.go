@@ -5,13 +5,11 @@ import (
 	"io"
 	"net/http"
 	"net/url"
-	"os"
 	"slices"
 	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"clade/cluster/admin/lowlevel"
 	"clade/cluster/core/report"
@@ -41,7 +39,7 @@ same --from, and pass the offset that clade snapshot receive --where prints as -
 				return err
 			case cmd.Flags().Changed("from") && from == "":
 				return cli.WrongUsage(cmd, "--from needs the name of an older snapshot")
-			case atTerminal(cmd.OutOrStdout()):
+			case cli.IsTerminal(cmd.OutOrStdout()):
 				return refusal.Fail(refusal.Usage, "Add: | ssh HOST clade snapshot receive VOLUME, or: > FILE", "a snapshot is not written to a terminal")
 			}
 			v, x, err := t.snapshots().find(cmd.Context(), args[0])
@@ -77,12 +75,6 @@ func parseOffset(cmd *cobra.Command, text string) (uint64, error) {
 	return n, nil
 }
 
-// atTerminal reports whether a person is at the other end of a standard stream.
-func atTerminal(stream any) bool {
-	f, ok := stream.(*os.File)
-	return ok && term.IsTerminal(int(f.Fd()))
-}
-
 // counted counts what is read for a progress bar.
 type counted struct {
 	io.Reader
@@ -104,7 +96,7 @@ func sendSnapshot(cmd *cobra.Command, t *Target, v *report.VolumeStatus, x *wire
 		return t.explain(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
-	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), atTerminal(cmd.ErrOrStderr()), "sent", -1)}
+	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), cli.IsTerminal(cmd.ErrOrStderr()), "sent", -1)}
 	_, err = io.CopyBuffer(struct{ io.Writer }{cmd.OutOrStdout()}, in, make([]byte, 256<<10))
 	in.bar.Finish()
 	switch why := resp.Trailer.Get(lowlevel.TrailerError); {

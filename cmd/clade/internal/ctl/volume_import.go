@@ -93,7 +93,7 @@ func (x *importer) checkFlags(cmd *cobra.Command, args []string) error {
 		return cli.WrongUsage(cmd, "--no-wait is not possible, because this command sends the data")
 	case cmd.Flags().Changed("thin") && !x.thin:
 		return cli.WrongUsage(cmd, "an imported volume is thin")
-	case args[0] == cli.StandardStream && atTerminal(cmd.InOrStdin()):
+	case args[0] == cli.StandardStream && cli.IsTerminal(cmd.InOrStdin()):
 		return cli.WrongUsage(cmd, "standard input is a terminal: name a file, or use a pipe")
 	}
 	if err := x.takeName(cmd, args[1:]); err != nil {

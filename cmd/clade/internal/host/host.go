@@ -4,6 +4,7 @@ package host
 
 import (
 	"context"
+	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -23,7 +24,7 @@ import (
 
 // NewCommand returns 'clade host'.
 func NewCommand() *cobra.Command {
-	h := &hostOptions{Options: &initiator.Options{OpenPort: link.Open, IsTerminal: cli.IsTerminal}}
+	h := &hostOptions{Options: &initiator.Options{OpenPort: link.Open, IsTerminal: cli.IsTerminal[io.Writer]}}
 	h.answering = h.findInterfaces
 	return newCommand(h)
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"math"
 	"math/rand/v2"
 	"runtime"
@@ -38,8 +39,8 @@ type benchOptions struct {
 
 // NewBenchCommand returns 'clade bench'.
 func NewBenchCommand() *cobra.Command {
-	return newBenchCommandWith(&benchOptions{Options: Options{Shelf: -1, Slot: -1, IsTerminal: cli.IsTerminal,
-		OpenPort: link.Open}})
+	return newBenchCommandWith(&benchOptions{Options: Options{Shelf: -1, Slot: -1,
+		IsTerminal: cli.IsTerminal[io.Writer], OpenPort: link.Open}})
 }
 
 // newBenchCommandWith builds the command over other ports.

@@ -44,7 +44,7 @@ type Options struct {
 func NewCommand() *cobra.Command {
 	return newCommand(&Options{
 		OpenPort:   link.Open,
-		IsTerminal: cli.IsTerminal,
+		IsTerminal: cli.IsTerminal[io.Writer],
 	})
 }
 

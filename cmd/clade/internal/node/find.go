@@ -9,7 +9,6 @@ import (
 	"io"
 	"net"
 	"net/netip"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -17,7 +16,6 @@ import (
 
 	"github.com/dustin/go-humanize"
 	"github.com/spf13/cobra"
-	"golang.org/x/term"
 
 	"clade/aoe"
 	"clade/cluster/host/machine"
@@ -38,9 +36,7 @@ type findings struct {
 // detects reports whether the command detects the node's settings: its address was left out, and
 // either --yes accepts them, or there is a terminal to ask at.
 func (f *nodeFlags) detects(cmd *cobra.Command) bool {
-	in, ok := cmd.InOrStdin().(*os.File)
-	out, ok2 := cmd.ErrOrStderr().(*os.File)
-	terminal := !f.json && ok && ok2 && term.IsTerminal(int(in.Fd())) && term.IsTerminal(int(out.Fd()))
+	terminal := !f.json && cli.IsTerminal(cmd.InOrStdin()) && cli.IsTerminal(cmd.ErrOrStderr())
 	return f.advertise == "" && f.listen == "" && (f.script.yes || terminal)
 }
 
