@@ -19,7 +19,7 @@ type loadedDisk struct {
 func loaded(t *testing.T, sixteenths int64) loadedDisk {
 	opened, _ := twoCheckpoints(t)
 	d := loadedDisk{opened, opened.vols.find(7)}
-	d.AllowPacing()
+	d.vols.pacing.allowed = true
 	d.jrn.head = position{off: d.jrn.tail.off + sixteenths*d.jrn.size/16, lsn: d.jrn.tail.lsn + 2}
 	d.jrn.starts = []position{d.jrn.tail, {off: d.jrn.head.off - pageBytes, lsn: d.jrn.tail.lsn + 1}}
 	d.add(1)

@@ -58,9 +58,6 @@ type pacing struct {
 	replay    replayCost
 }
 
-// AllowPacing sets Config.Pacing of an open disk.
-func (d *Disk) AllowPacing() { d.vols.pacing.allowed = true }
-
 // PacingAllowed returns Config.Pacing.
 func (d *Disk) PacingAllowed() bool { return d.vols.pacing.allowed }
 

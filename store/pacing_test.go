@@ -215,7 +215,7 @@ func TestHowLongADiskWaitsBeforeItCountsAsIdle(t *testing.T) {
 func TestWhichGroupsMeasureTheJournalsThroughput(t *testing.T) {
 	for blocks, measured := range map[int]bool{1: false, measuredBytesMin / raid.BlockBytes: true} {
 		var d Disk
-		d.AllowPacing()
+		d.vols.pacing.allowed = true
 		var g group
 		g.add(entry{kind: entryFill, blocks: blockRuns(1, blocks, 0)})
 		d.measureGroup(&g, sampleNs)
