@@ -4,9 +4,11 @@ import (
 	"context"
 	"log/slog"
 	"net"
+	"strings"
 	"sync/atomic"
 	"testing"
 
+	"clade/cluster/local/config"
 	"clade/cluster/mesh"
 	"clade/cluster/mesh/secure"
 	"clade/membership"
@@ -43,6 +45,27 @@ func TestOnlyAMemberThatKnowsTheJoinSecretReceivesIt(t *testing.T) {
 		member.Close()
 		if valid := name == "valid"; (err == nil) != valid || received.Load() != valid {
 			t.Errorf("%s proof: error %v, secret received: %t", name, err, received.Load())
+		}
+	}
+}
+
+func TestARackIsNotEntrustedToAnOutdatedNode(t *testing.T) {
+	for _, c := range []struct {
+		rack    string
+		level   int
+		refused bool
+	}{
+		{"r1", membership.MinServingLevel - 1, true},
+		{"r1", membership.MinServingLevel, false},
+		{"", membership.MinServingLevel - 1, false},
+	} {
+		opt := JoinOptions{Addr: "n1:7770"}
+		opt.Rack = c.rack
+		welcome := mesh.Welcome{Joined: &mesh.Joined{}}
+		welcome.Feature = c.level
+		err := checkFit(&opt, &config.Config{}, nil, &welcome)
+		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), opt.Addr) {
+			t.Errorf("rack %q through a node of level %d: %v", c.rack, c.level, err)
 		}
 	}
 }

@@ -598,7 +598,8 @@ func (d *door) rehearse(ctx context.Context, request mesh.Hello, out *Prepared) 
 // checkFit returns an error if the cluster cannot support the new node's settings.
 func checkFit(opt *JoinOptions, cfg *config.Config, mtus []int, w *mesh.Welcome) error {
 	if opt.Rack != "" && w.Feature < membership.MinServingLevel { // that node may ignore the rack
-		return refusal.New("upgrade all nodes first", "the cluster's node runs a release that is too old for --rack")
+		return refusal.New("upgrade that node first, or join without --rack", "the node at %s is too old for --rack",
+			opt.Addr)
 	}
 	if err := checkMTUs(mtus, cfg.SAN, w.Joined.SectorCount, swappedHere(cfg)); err != nil {
 		return err
