@@ -142,8 +142,8 @@ func (s *Service) stopVolume(ctx context.Context, vol raid.VolumeID) error {
 		return err
 	}
 	row := st.Replication.Link(vol)
-	if v := s.local.volumeStatus(ctx, vol); row != nil && v != nil && !v.Served() {
-		// The leader tells the owner, if the volume is ever served again.
+	if v := s.local.volumeStatus(ctx, vol); row != nil && v != nil && (!v.Served() || v.HasLostAllData()) {
+		// The leader tells the owner, if the volume can ever store that.
 		return s.local.editLink(ctx, row.ID, func(l *membership.Link) { l.Stopped = true })
 	}
 	if row != nil {

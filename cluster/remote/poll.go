@@ -4,10 +4,12 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"time"
 
 	"clade/cluster/core/replication"
+	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
@@ -234,6 +236,15 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 			info.setTrouble(l.regroupErr)
 		}
 		info.setTrouble(l.pullErr)
+		if err != nil && p.hasLostAllData(info.Volume) {
+			info.setTrouble(refusal.New("see clade status", "volume %s has lost all its data", info.Volume))
+		}
+	})
+}
+
+func (p *session) hasLostAllData(address string) bool {
+	return slices.ContainsFunc(p.s.status.Load().Volumes, func(v report.VolumeStatus) bool {
+		return v.Address == address && v.HasLostAllData()
 	})
 }
 

@@ -200,6 +200,9 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 // HasLostData reports whether a scrub or a salvage has found unreadable blocks.
 func (v *VolumeStatus) HasLostData() bool { return v.Scrub.Lost > 0 || v.lostMapBytes() > 0 }
 
+// HasLostAllData reports whether the volume's whole block map is lost.
+func (v *VolumeStatus) HasLostAllData() bool { return v.lostMapBytes() >= max(v.SizeBytes, 1) }
+
 // LostRows returns the extent of that loss. Data whose location is lost is rounded up to rows.
 func (v *VolumeStatus) LostRows() uint64 {
 	return v.Scrub.Lost + (v.lostMapBytes()+v.rowBytes()-1)/v.rowBytes()

@@ -115,7 +115,7 @@ func replicationStartCommand(env *commandEnv) *cobra.Command {
 					"The first write to a block after each recovery point is slower.")
 			}
 		}
-		isNew := it.link == nil || it.link.Link != x.Link
+		isNew := it.link == nil || it.link.Link != x.Link || it.link.State == api.ReplicationStopped
 		env.repeat.note("the replication to "+x.Peer, !isNew)
 		return env.out.print(cmd, x, func(w io.Writer) { printSentences(w, startedText(x, isNew)) })
 	}
