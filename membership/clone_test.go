@@ -161,8 +161,9 @@ func TestASalvageIsCountedInTheClonesThatDependOnTheVolume(t *testing.T) {
 func TestASalvageLeavesAFlattenedCloneIndependent(t *testing.T) {
 	for level, pins := range map[Capability]bool{CapSalvageKeeps: false, CapSalvageKeeps - 1: true} {
 		m := servedAt(t, int(level))
+		m.must(1, createCmd(4, 2, 1, 2048))
 		v := m.s.Volume(1)
-		v.Origin = &Origin{Parent: 1, State: Independent}
+		v.Origin = &Origin{Parent: 2, State: Independent}
 		m.must(1, &KeepSide{Vol: 1, LastActive: 1, Rewind: v.Data.Disks(), Salvage: true})
 		d := m.s.Volume(1).Data
 		d.Active, d.Epoch = false, d.RewindEpoch()
