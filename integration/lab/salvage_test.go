@@ -160,6 +160,9 @@ func TestDrillOfASalvageAtEachSite(t *testing.T) {
 		prod.run("replication start %s --to dr --every 1h", source)
 		syncs, backups = append(syncs, "replication sync "+source), append(backups, "backup create "+source)
 	}
+	replicaOf := func(v *modelVolume) *report.VolumeStatus {
+		return dr.status(prod.status(v.name).Replication.PeerVolume)
+	}
 	checkCopies := func() {
 		if len(prod.volumes) < len(all) {
 			t.Fatal("a volume has lost its whole block map, so it cannot be copied")
@@ -167,8 +170,8 @@ func TestDrillOfASalvageAtEachSite(t *testing.T) {
 		for _, command := range slices.Concat(syncs, backups) {
 			prod.run("%s", command)
 		}
-		for i, v := range all {
-			dr.slot = uint8(20 + i)
+		for _, v := range all {
+			dr.slot = uint8(replicaOf(v).Slot)
 			point := dr.awaitLink("a point", func(x *api.Replication) bool { return x.CurrentPoint != "" }).CurrentPoint
 			dr.run("volume attach %d --everybody", dr.slot)
 			dr.run("snapshot export %d@%s --slot 99", dr.slot, point)
@@ -197,6 +200,12 @@ func TestDrillOfASalvageAtEachSite(t *testing.T) {
 		time.AfterFunc(lostWindow/3, func() { _ = cmd.Run() })
 	}
 	dr.salvage(powerCut{nodes: threeNodes, share: 0.5})
+	for _, v := range all {
+		if replica := replicaOf(v); replica != nil && strings.Contains(replica.Replication.Message, "its block map") {
+			dr.follow(replica.Title() + " is stalled")
+			prod.follow("no longer replicated")
+		}
+	}
 	checkCopies()
 	prod.run("replication verify --peer dr")
 	restored := prod.expect("restored", &single.modelImage)
