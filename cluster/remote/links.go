@@ -143,7 +143,7 @@ func (s *Service) stopVolume(ctx context.Context, vol raid.VolumeID) error {
 	}
 	row := st.Replication.Link(vol)
 	if v := s.local.volumeStatus(ctx, vol); row != nil && v != nil && (!v.Served() || v.HasLostAllData()) {
-		// The leader tells the owner, if the volume can ever store that.
+		// The leader records the stop in the block map if that becomes writable again.
 		return s.local.editLink(ctx, row.ID, func(l *membership.Link) { l.Stopped = true })
 	}
 	if row != nil {

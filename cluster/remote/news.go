@@ -89,7 +89,7 @@ func (p *session) linkNews(row *membership.Link) report.LinkNews {
 	} else if l.far.Trouble != "" {
 		news.Message = "the peer reports: " + l.far.Trouble
 		if l.far.Lasting {
-			news.Next = "correct that in the other cluster; replication then continues automatically"
+			news.Next = "correct that in the other cluster"
 		}
 	}
 	return news

@@ -46,7 +46,7 @@ func (s *site) follow(problem string) (said string) {
 	problems := s.await("the problem "+problem, func(st *NodeStatus) bool {
 		return slices.ContainsFunc(st.Problems, matches)
 	}).Problems
-	remedy, _, _ := strings.Cut(problems[slices.IndexFunc(problems, matches)].Do, ";")
+	remedy, _, _ := strings.Cut(problems[slices.IndexFunc(problems, matches)].Do, "; otherwise")
 	for _, command := range advisedCommand.FindAllStringSubmatch(remedy, -1) {
 		if strings.HasPrefix(command[1], "volume delete") {
 			command[1] += " --yes"
@@ -65,14 +65,17 @@ func TestDrillOfAReplicaThatHasLostItsBlockMap(t *testing.T) {
 			prod, dr := pairedSites(t, Spec{Nodes: 1, Layout: "1+0", SizeBytes: size}.WithSmallDisks())
 			newImage(size).change(prod, 0, size)
 			if source != "vol1" {
-				prod.run("group create vm vol1")
+				prod.run("volume create log --size 8MiB")
+				prod.run("group create vm vol1 log")
 			}
 			prod.run("replication start %s --to dr --every 1h", source)
 			prod.run("replication sync %s", source)
 
 			dr.destroyHeads()
-			prod.awaitProblem("volume e9.20 has lost all its data")
-			dr.follow("lost its block map")
+			prod.awaitProblem("has lost all its data")
+			for _, v := range dr.await("the status", func(*NodeStatus) bool { return true }).Volumes {
+				dr.follow(v.Title() + " cannot continue")
+			}
 			if said := prod.follow("no longer replicated"); !strings.Contains(said, "first transfer has started") {
 				t.Errorf("the start of a new replica says: %s", said)
 			}

@@ -28,7 +28,7 @@ func (v *Volume) SpaceReport() *wire.PoolReport {
 		return v.Space
 	}
 	return &wire.PoolReport{Bytes: r.Pool * raid.BlockBytes, FreeBytes: r.Free * raid.BlockBytes,
-		Parts: len(v.Conf.Pool.Parts), LostBytes: r.Unreadable * raid.BlockBytes}
+		Parts: len(v.Conf.Pool.Parts), LostBytes: r.Unreadable * raid.BlockBytes, Headless: true}
 }
 
 // Scrub starts a pass for an operator. That also acknowledges the loss of snapshots, which no pass

@@ -48,7 +48,7 @@ func (w *View) addReplication(out *Status) {
 			}
 		}
 		v.Replication = l.status(w.WallMs)
-		if v.IsReplica() && v.HasLostData() && !l.headless() {
+		if v.IsReplica() && v.HasLostData() && !v.HasLostAllData() {
 			replicaScrubProblem(out, v, !v.Replication.Damaged && l.news.CheckedLost == v.LostRows())
 		}
 		if l.peer == nil {
@@ -110,10 +110,6 @@ func (l *linkFacts) grouped() bool {
 	return (l.row != nil && l.row.Group.Members != 0) || (l.owner != nil && l.owner.Grouped)
 }
 
-// headless reports whether the volume has lost its link's state together with its block map. No
-// resync can repair it, and only the other side still has data.
-func (l *linkFacts) headless() bool { return l.owner == nil && l.volume.HasLostAllData() }
-
 func (l *linkFacts) status(nowMs int64) *api.Replication {
 	out := &api.Replication{Volume: l.volume.Name, Address: l.volume.Address, PeerLayout: l.news.PeerLayout,
 		Points: l.news.PeerPoints, LagSeconds: float64(l.news.LagMs) / 1000, Group: l.group}
@@ -141,7 +137,7 @@ func (l *linkFacts) status(nowMs int64) *api.Replication {
 		out.Role = api.RoleReplica
 	}
 	out.State, out.Message, out.Next = l.state(out)
-	out.Empty = out.Empty || l.headless() || (l.owner == nil && out.State == api.ReplicationStarting)
+	out.Empty = out.Empty || (l.owner == nil && out.State == api.ReplicationStarting)
 	out.PointsUnknown = l.pointsUnknown(out)
 	addedInRow := l.row != nil && l.row.Group.Added
 	addedByOwner := l.owner != nil && l.owner.Added
@@ -180,12 +176,13 @@ var linkStates = map[replication.State]string{
 func (l *linkFacts) state(r *api.Replication) (state, message, next string) {
 	o, row := l.owner, l.row
 	switch {
-	case l.headless():
+	case row != nil && l.volume.HasLostAllData(): // its role is lost too, so the advice must suit both
 		if state = api.ReplicationStalled; row.Stopped {
 			state = api.ReplicationStopped
 		}
-		return state, "the volume has lost its block map, and with it all data",
-			replication.DiscardLine(r.Address, r.Group) + "; then see clade status on " + r.Peer
+		return state, "the volume's block map is lost, so none of its data can be read",
+			"check that peer " + r.Peer + " has the data, and promote its volume by force if that is the replica; " +
+				"then: " + replication.DiscardLine(r.Address, r.Group)
 	case row != nil && (!row.Started || row.Stopped) && l.news.Message != "":
 		return api.ReplicationStalled, l.news.Message, l.news.Next
 	case o != nil && o.Stopped, row != nil && row.Stopped:

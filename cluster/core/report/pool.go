@@ -51,6 +51,7 @@ type VolumeSpace struct {
 	expendable bool                // it has snapshots that are deleted when the disks are full
 	copyFrom   string              // name of the volume from which the cluster copies a snapshot into this one
 	link       *replication.Report // nil: it is not replicated
+	headless   bool                // as in wire.PoolReport
 	racks      rackLimits
 }
 
@@ -114,7 +115,7 @@ func (s *Status) addSpace(w *View) {
 		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
 			p.FreeBytes+more
-		x.LostBytes, x.LostSnapshots = p.LostBytes, p.LostSnapshots
+		x.LostBytes, x.LostSnapshots, x.headless = p.LostBytes, p.LostSnapshots, p.Headless
 		x.FormerReplica = p.Promoted && v.Pool.CopyOf != [16]byte{} && v.Pool.CopyFrom == 0
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,

@@ -76,6 +76,9 @@ func (s *Status) linkProblem(v *VolumeStatus) {
 	r, key := v.Replication, fmt.Sprintf("replication-%d", v.ID)
 	var p *Problem
 	switch {
+	case v.HasLostAllData():
+		p = s.add(key, r.Next, "replication of %s cannot continue: %s", v.Title(), r.Message).
+			among("replicated volumes have lost all data", v.Address)
 	case r.State == api.ReplicationSplitBrain:
 		p = s.add(key, "stop the hosts at the site whose changes you give up, and run there: "+
 			eitherSide(r, "resync"),

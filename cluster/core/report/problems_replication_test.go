@@ -7,6 +7,7 @@ import (
 	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/membership"
+	"clade/raid"
 )
 
 func TestReplicationProblems(t *testing.T) {
@@ -101,6 +102,24 @@ func TestAdviceForAReplica(t *testing.T) {
 			w.tellLink(LinkNews{CheckedLost: 2})
 		}, "[volume-1-lost]"},
 	}, asReplica)
+}
+
+// The advice deletes the volume, so it must be certain that nothing can be read.
+func TestAdviceForALinkWithoutABlockMap(t *testing.T) {
+	const advised, withheld = "[replication-1]|has the data|volume delete e7.1|!resync", "!volume delete"
+	check(t, reported(), []situation{
+		{"the head is lost", unchanged, advised},
+		{"the link is stopped", func(w *scene) { w.row(1).Stopped = true }, advised},
+		{"a stale disk may have the head", func(w *scene) { w.stale(3) }, withheld},
+		{"the head waits for a disk", func(w *scene) {
+			w.report(1).Awaited = raid.AwaitedStatus{Blocks: 1, Disks: raid.DiskSet{3}}
+		}, withheld},
+		{"only the live tree is lost", func(w *scene) { w.thin(1).Headless = false }, withheld},
+		{"only the snapshot table is lost", func(w *scene) { w.thin(1).LostBytes = 4096 }, withheld},
+	}, asReplica, func(w *scene) {
+		pool := w.thin(1)
+		pool.Headless, pool.LostBytes, pool.Replication = true, w.vol(1).SizeBytes(), nil
+	})
 }
 
 func TestAdviceForAPrimary(t *testing.T) {

@@ -200,8 +200,12 @@ func (s *Status) lostOf(disks raid.DiskSet) raid.DiskSet {
 // HasLostData reports whether a scrub or a salvage has found unreadable blocks.
 func (v *VolumeStatus) HasLostData() bool { return v.Scrub.Lost > 0 || v.lostMapBytes() > 0 }
 
-// HasLostAllData reports whether the volume's whole block map is lost.
-func (v *VolumeStatus) HasLostAllData() bool { return v.lostMapBytes() >= max(v.SizeBytes, 1) }
+// HasLostAllData reports whether the volume's whole block map is lost, including its snapshots and
+// its replication state. While a disk is absent, that disk may still hold the map's head.
+func (v *VolumeStatus) HasLostAllData() bool {
+	return v.Space != nil && v.Space.headless && v.Space.LostBytes >= v.SizeBytes && len(v.Stale) == 0 &&
+		v.Awaited == nil
+}
 
 // LostRows returns the extent of that loss. Data whose location is lost is rounded up to rows.
 func (v *VolumeStatus) LostRows() uint64 {

@@ -144,6 +144,7 @@ type PoolReport struct {
 	Schedule      Schedule `json:",omitzero"`
 	Deleting      bool     `json:",omitempty"` // deleted snapshots still take space
 	LostSnapshots bool     `json:",omitempty"` // a salvage has lost a part of the snapshot table
+	Headless      bool     `json:",omitempty"` // the map's head or snapshot table is unreadable
 	Receiving     bool     `json:",omitempty"` // it holds an unfinished copy, and is closed to hosts
 	Full          bool     `json:",omitempty"` // writes that need space wait, or fail
 
