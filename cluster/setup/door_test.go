@@ -64,7 +64,7 @@ func TestARackIsNotEntrustedToAnOutdatedNode(t *testing.T) {
 		welcome := mesh.Welcome{Joined: &mesh.Joined{}}
 		welcome.Feature = c.level
 		err := checkFit(&opt, &config.Config{}, nil, &welcome)
-		if (err != nil) != c.refused || c.refused && !strings.Contains(err.Error(), opt.Addr) {
+		if (err != nil) != c.refused || (c.refused && !strings.Contains(err.Error(), opt.Addr)) {
 			t.Errorf("rack %q through a node of level %d: %v", c.rack, c.level, err)
 		}
 	}

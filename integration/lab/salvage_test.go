@@ -201,7 +201,8 @@ func TestDrillOfASalvageAtEachSite(t *testing.T) {
 	}
 	dr.salvage(powerCut{nodes: threeNodes, share: 0.5})
 	for _, v := range all {
-		if replica := replicaOf(v); replica != nil && strings.Contains(replica.Replication.Message, "block map is lost") {
+		replica := replicaOf(v)
+		if replica != nil && strings.Contains(replica.Replication.Message, "block map is lost") {
 			dr.follow(replica.Title() + " cannot continue")
 			prod.follow("no longer replicated")
 		}

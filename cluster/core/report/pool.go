@@ -47,12 +47,17 @@ type VolumeSpace struct {
 	Shrinking     *Shrinking     `json:"shrinking,omitempty"`
 	Fragmentation *Fragmentation `json:"fragmentation,omitempty"`
 
-	stuckMove  string              // as in wire.SweepReport
-	expendable bool                // it has snapshots that are deleted when the disks are full
-	copyFrom   string              // name of the volume from which the cluster copies a snapshot into this one
-	link       *replication.Report // nil: it is not replicated
-	headless   bool                // as in wire.PoolReport
-	racks      rackLimits
+	upkeep   upkeepFacts
+	copyFrom string              // name of the volume from which the cluster copies a snapshot into this one
+	link     *replication.Report // nil: it is not replicated
+	racks    rackLimits
+}
+
+// upkeepFacts is what an owner reports about its block map that only the advice needs.
+type upkeepFacts struct {
+	stuckMove  string // as in wire.SweepReport
+	expendable bool   // it has snapshots that are deleted when the disks are full
+	headless   bool   // as in wire.PoolReport
 }
 
 // MapLoss is what a salvage has lost together with parts of a volume's block map.
@@ -115,7 +120,7 @@ func (s *Status) addSpace(w *View) {
 		p, more := r.Pool, v.PoolHeadroomIn(w.State, space, works)<<20
 		x.Known, x.UsedBytes, x.FreeBytes, x.AvailableBytes = true, p.Bytes-min(p.FreeBytes, p.Bytes), p.FreeBytes,
 			p.FreeBytes+more
-		x.LostBytes, x.LostSnapshots, x.headless = p.LostBytes, p.LostSnapshots, p.Headless
+		x.LostBytes, x.LostSnapshots, x.upkeep.headless = p.LostBytes, p.LostSnapshots, p.Headless
 		x.FormerReplica = p.Promoted && v.Pool.CopyOf != [16]byte{} && v.Pool.CopyFrom == 0
 		x.Percent = int(100 * float64(x.UsedBytes) / float64(max(x.UsedBytes+x.AvailableBytes, 1)))
 		x.Safe, x.Full, x.Snapshots, x.NewestMs, x.Schedule, x.Deleting = safe(v, p), p.Full, p.Snapshots, p.NewestMs,
@@ -127,10 +132,11 @@ func (s *Status) addSpace(w *View) {
 			x.racks.uneven = sharing.Domain.Kind().Count(space) > v.Domain.Kind().Count(space)
 		}
 		x.link = p.Replication
-		x.Shrinking, x.stuckMove = shrinkingOf(v, p.Sweep.Shrink), p.Sweep.Stuck
+		x.Shrinking, x.upkeep.stuckMove = shrinkingOf(v, p.Sweep.Shrink), p.Sweep.Stuck
 		x.Fragmentation = fragmentationOf(w.State, v, p.Sweep.Defragment)
 		x.Receiving = p.Receiving
-		x.expendable = slices.ContainsFunc(p.Holds, func(h wire.Holding) bool { return h.Kind == wire.HoldNewest })
+		x.upkeep.expendable = slices.ContainsFunc(p.Holds,
+			func(h wire.Holding) bool { return h.Kind == wire.HoldNewest })
 		if !w.Partial() && p.DayBytes > 0 && !x.Safe && lacks > onDisks(v, more) {
 			rate := rates
 			if v.Choice.Class.Binds() {
@@ -209,7 +215,7 @@ func (s *Status) poolProblems() {
 			}
 		}
 		switch {
-		case r.Full, r.AvailableBytes == 0 && !r.expendable: // it is no better if the waiting writes have failed
+		case r.Full, r.AvailableBytes == 0 && !r.upkeep.expendable: // also after the waiting writes have failed
 			s.add(key+"full", do, "volume %s (%s) is out of space: writes that need more wait, and fail after two "+
 				"minutes; what was written is safe",
 				v.Address, v.Name).urgent().among("volumes are out of space", v.Address)
@@ -247,7 +253,7 @@ func (s *Status) alertOnce(all []Problem) {
 
 // relief says what becomes of scheduled snapshots when the space is used up.
 func (r *VolumeSpace) relief() string {
-	if !r.expendable {
+	if !r.upkeep.expendable {
 		return ""
 	}
 	return "; then its scheduled snapshots are deleted, the oldest first"

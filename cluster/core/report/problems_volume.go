@@ -203,7 +203,7 @@ func (v *VolumeStatus) HasLostData() bool { return v.Scrub.Lost > 0 || v.lostMap
 // HasLostAllData reports whether the volume's whole block map is lost, including its snapshots and
 // its replication state. While a disk is absent, that disk may still hold the map's head.
 func (v *VolumeStatus) HasLostAllData() bool {
-	return v.Space != nil && v.Space.headless && v.Space.LostBytes >= v.SizeBytes && len(v.Stale) == 0 &&
+	return v.Space != nil && v.Space.upkeep.headless && v.Space.LostBytes >= v.SizeBytes && len(v.Stale) == 0 &&
 		v.Awaited == nil
 }
 

@@ -100,9 +100,9 @@ func sweepNotices(s *Status) {
 		}
 		x, key := v.Space.Shrinking, volumeKey(v.ID)
 		check := "check the volume: " + refusal.Command("volume", "scrub", v.Address)
-		if v.Space.stuckMove != "" {
+		if v.Space.upkeep.stuckMove != "" {
 			s.notice(key+"-move-stuck", check, "volume %s (%s) can neither return unused space nor be defragmented: %s",
-				v.Address, v.Name, v.Space.stuckMove)
+				v.Address, v.Name, v.Space.upkeep.stuckMove)
 			continue
 		}
 		switch {

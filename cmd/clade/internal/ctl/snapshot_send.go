@@ -96,7 +96,8 @@ func sendSnapshot(cmd *cobra.Command, t *Target, v *report.VolumeStatus, x *wire
 		return t.explain(err)
 	}
 	defer resp.Body.Close() //nolint:errcheck // it was read to its end, or is of no use
-	in := &counted{Reader: resp.Body, bar: cli.NewProgress(cmd.ErrOrStderr(), cli.IsTerminal(cmd.ErrOrStderr()), "sent", -1)}
+	stderr := cmd.ErrOrStderr()
+	in := &counted{Reader: resp.Body, bar: cli.NewProgress(stderr, cli.IsTerminal(stderr), "sent", -1)}
 	_, err = io.CopyBuffer(struct{ io.Writer }{cmd.OutOrStdout()}, in, make([]byte, 256<<10))
 	in.bar.Finish()
 	switch why := resp.Trailer.Get(lowlevel.TrailerError); {
