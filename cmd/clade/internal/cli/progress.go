@@ -102,7 +102,7 @@ func (p *Progress) Finish() {
 }
 
 // IsTerminal reports whether a person is at the other end of a standard stream.
-func IsTerminal[S any](stream S) bool {
-	f, ok := any(stream).(*os.File)
+func IsTerminal(stream any) bool {
+	f, ok := stream.(*os.File)
 	return ok && term.IsTerminal(int(f.Fd()))
 }

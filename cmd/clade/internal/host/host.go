@@ -4,7 +4,6 @@ package host
 
 import (
 	"context"
-	"io"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -24,7 +23,7 @@ import (
 
 // NewCommand returns 'clade host'.
 func NewCommand() *cobra.Command {
-	h := &hostOptions{Options: &initiator.Options{OpenPort: link.Open, IsTerminal: cli.IsTerminal[io.Writer]}}
+	h := &hostOptions{Options: &initiator.Options{OpenPort: link.Open, IsTerminal: cli.IsTerminal}}
 	h.answering = h.findInterfaces
 	return newCommand(h)
 }

@@ -26,7 +26,7 @@ import (
 // runHost runs a host command on the system below root; its interfaces are ports of a switch.
 func runHost(t *testing.T, root string, sw *link.Switch, args ...string) (string, int) {
 	t.Helper()
-	o := &initiator.Options{IsTerminal: func(io.Writer) bool { return false }}
+	o := &initiator.Options{IsTerminal: func(any) bool { return false }}
 	o.OpenPort = func(cfg link.Config) (link.Port, error) {
 		return sw.NewPort(link.SwitchPortConfig{Name: cfg.Interface, MAC: aoe.MAC{2, 1, 0, 0, 0, 9}})
 	}

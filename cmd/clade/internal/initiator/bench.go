@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
 	"math"
 	"math/rand/v2"
 	"runtime"
@@ -40,7 +39,7 @@ type benchOptions struct {
 // NewBenchCommand returns 'clade bench'.
 func NewBenchCommand() *cobra.Command {
 	return newBenchCommandWith(&benchOptions{Options: Options{Shelf: -1, Slot: -1,
-		IsTerminal: cli.IsTerminal[io.Writer], OpenPort: link.Open}})
+		IsTerminal: cli.IsTerminal, OpenPort: link.Open}})
 }
 
 // newBenchCommandWith builds the command over other ports.

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"strconv"
@@ -23,7 +22,7 @@ import (
 // runBench runs `clade bench` on the switch of a bench, as a process would.
 func (b *initiatorBench) runBench(args ...string) (stdout, stderr string, code int) {
 	b.t.Helper()
-	o := &benchOptions{Options: Options{Shelf: -1, Slot: -1, IsTerminal: func(io.Writer) bool { return false },
+	o := &benchOptions{Options: Options{Shelf: -1, Slot: -1, IsTerminal: func(any) bool { return false },
 		OpenPort: func(cfg link.Config) (link.Port, error) {
 			if cfg.Interface != "san" {
 				return nil, fmt.Errorf("no interface %s", cfg.Interface)

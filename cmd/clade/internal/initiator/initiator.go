@@ -37,14 +37,14 @@ type Options struct {
 	mapped     bool // receive into shared memory
 	portable   bool // use the port of systems without a fast one
 	OpenPort   func(link.Config) (link.Port, error)
-	IsTerminal func(w io.Writer) bool
+	IsTerminal func(stream any) bool
 }
 
 // NewCommand returns 'clade initiator'.
 func NewCommand() *cobra.Command {
 	return newCommand(&Options{
 		OpenPort:   link.Open,
-		IsTerminal: cli.IsTerminal[io.Writer],
+		IsTerminal: cli.IsTerminal,
 	})
 }
 

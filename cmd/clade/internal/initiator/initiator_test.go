@@ -68,7 +68,7 @@ func writeFile(t *testing.T, path string, data []byte) {
 // run runs a command as a process would and returns its output and exit code.
 func (b *initiatorBench) run(args ...string) (string, int, error) {
 	b.t.Helper()
-	o := &Options{IsTerminal: func(io.Writer) bool { return false }, OpenPort: b.openPort}
+	o := &Options{IsTerminal: func(any) bool { return false }, OpenPort: b.openPort}
 	cmd := newCommand(o)
 	var out bytes.Buffer
 	cmd.SetOut(&out)

@@ -20,7 +20,7 @@ import (
 // serveNBD runs clade initiator nbd until the test ends, and returns what it printed first.
 func (b *initiatorBench) serveNBD(args ...string) string {
 	b.t.Helper()
-	o := &Options{IsTerminal: func(io.Writer) bool { return false }, OpenPort: b.openPort}
+	o := &Options{IsTerminal: func(any) bool { return false }, OpenPort: b.openPort}
 	cmd := newCommand(o)
 	r, w := io.Pipe()
 	cmd.SetOut(w)
