@@ -4,12 +4,10 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync"
 	"time"
 
 	"clade/cluster/core/replication"
-	"clade/cluster/core/report"
 	"clade/cluster/refusal"
 	"clade/cluster/remote/transport"
 	"clade/membership"
@@ -90,7 +88,7 @@ func (p *session) exchangeAll(st *membership.State, peer *membership.Peer) (thei
 			local.Observation.Yield = p.shared(st, row)
 			reply, err := replication.Exchange(local, func(v replication.View) (*replication.View, error) {
 				asked = true
-				p.noteView(mine.link(row.ID), v, nil)
+				p.noteView(row, mine.link(row.ID), v, nil)
 				gathered.Done()
 				if <-answered; pollErr != nil {
 					return nil, errNotReady
@@ -99,7 +97,7 @@ func (p *session) exchangeAll(st *membership.State, peer *membership.Peer) (thei
 			})
 			switch {
 			case !asked:
-				p.noteView(mine.link(row.ID), reply.View, err)
+				p.noteView(row, mine.link(row.ID), reply.View, err)
 				gathered.Done()
 			case errors.Is(err, errNotReady): // the owner has just answered, and is asked nothing else
 				p.with(row.ID, func(l *linkState) { l.observeErr = nil })
@@ -171,7 +169,7 @@ func (p *session) answer(ctx context.Context, c *transport.Conn, q *request) (re
 				side = p.patientSide
 			}
 			view, err := answerLink(side(row), far)
-			p.noteView(mine.link(row.ID), view, err)
+			p.noteView(row, mine.link(row.ID), view, err)
 		})
 	}
 	links.Wait()
@@ -217,8 +215,8 @@ func (p *session) describe(st *membership.State) *poll {
 }
 
 // noteView completes the description of a link with its owner's view, or notes why there is none.
-func (p *session) noteView(info *linkInfo, v replication.View, err error) {
-	p.with(membership.UUID(info.ID), func(l *linkState) {
+func (p *session) noteView(row *membership.Link, info *linkInfo, v replication.View, err error) {
+	p.with(row.ID, func(l *linkState) {
 		l.viewErr = l.trouble(err)
 		info.Slow = errors.Is(err, errSlowOwner)
 		if err == nil {
@@ -236,16 +234,13 @@ func (p *session) noteView(info *linkInfo, v replication.View, err error) {
 			info.setTrouble(l.regroupErr)
 		}
 		info.setTrouble(l.pullErr)
-		if err != nil && p.hasLostAllData(info.Volume) {
-			info.setTrouble(refusal.New("see clade status", "volume %s has lost all its data", info.Volume))
-		}
 	})
-}
-
-func (p *session) hasLostAllData(address string) bool {
-	return slices.ContainsFunc(p.s.status.Load().Volumes, func(v report.VolumeStatus) bool {
-		return v.Address == address && v.HasLostAllData()
-	})
+	if err == nil {
+		return
+	}
+	if local := p.s.status.Load().Volume(row.Vol); local != nil && local.HasLostAllData() {
+		info.setTrouble(refusal.New("see clade status", "volume %s has lost all its data", info.Volume))
+	}
 }
 
 func infoOf(st *membership.State, row *membership.Link) linkInfo {

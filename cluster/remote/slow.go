@@ -88,7 +88,7 @@ func (p *session) askAlone(link *membership.Link, v replication.View) (*replicat
 		return nil, errNotReady
 	}
 	info := infoOf(st, row)
-	p.noteView(&info, v, nil)
+	p.noteView(row, &info, v, nil)
 	ctx, cancel := context.WithTimeout(p.ctx, slowStepTimeout+stepTimeout)
 	defer cancel()
 	mine := &poll{Addresses: addresses(st), Links: []linkInfo{info}, Only: true, Patient: true}

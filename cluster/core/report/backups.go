@@ -95,7 +95,7 @@ func RunOf(s *membership.State, c *membership.Claim) *api.BackupRun {
 func (s *Status) BackupPause(volumes []raid.VolumeID) string {
 	why := "the group has no volumes"
 	for _, id := range volumes {
-		switch v := cmp.Or(s.sortedVolume(id), &VolumeStatus{}); {
+		switch v := cmp.Or(s.Volume(id), &VolumeStatus{}); {
 		case v.IsReplica():
 			why = "volume " + v.Name + " is a replica, which is backed up only after its promotion"
 		case v.Space != nil && v.Space.Receiving:
@@ -105,16 +105,6 @@ func (s *Status) BackupPause(volumes []raid.VolumeID) string {
 		}
 	}
 	return why
-}
-
-// sortedVolume is Volume for a status whose volumes are still sorted by id.
-func (s *Status) sortedVolume(id raid.VolumeID) *VolumeStatus {
-	i, found := slices.BinarySearchFunc(s.Volumes, id,
-		func(v VolumeStatus, id raid.VolumeID) int { return cmp.Compare(v.ID, id) })
-	if !found {
-		return nil
-	}
-	return &s.Volumes[i]
 }
 
 // addBackups tells each volume the series that it is in.
@@ -131,7 +121,7 @@ func addBackups(w *View, out *Status) {
 			if !slices.Contains(x.Last.Volumes, id) { // it has joined the group since
 				own.LastMs = 0
 			}
-			v := out.sortedVolume(id)
+			v := out.Volume(id)
 			v.Backups = append(v.Backups, own)
 		}
 	}
