@@ -75,7 +75,7 @@ func (g gateway) overriddenUsers(ctx context.Context, v *report.VolumeStatus, fo
 // openOverNVMe returns the NVMe/TCP hosts that may have a volume mounted. Connections do not tell,
 // because a host that is cut off keeps its mount. No host can use a replica.
 func openOverNVMe(v *report.VolumeStatus) []string {
-	if v.IsReplica() {
+	if v.IsConfirmedReplica() {
 		return nil
 	}
 	return v.NVMeHosts()

@@ -112,6 +112,20 @@ func TestAnOpenVolumeIsDeletedOrRolledBackOnlyByForce(t *testing.T) {
 	})
 }
 
+func TestNVMeHostsProtectAReplicaThatMayHaveBeenPromoted(t *testing.T) {
+	for _, ownerSilent := range []bool{false, true} {
+		n := newFakeNode()
+		v := &n.status.Cluster.Volumes[0]
+		v.NVMe = []api.NVMeAttachment{{Host: "web"}}
+		v.Replication = &api.Replication{Role: api.RoleReplica, State: api.ReplicationStopped,
+			PointsUnknown: ownerSilent}
+		_, err := New(n).DeleteVolume(t.Context(), "db", api.DeleteOptions{})
+		if api.HasCode(err, api.CodeInUse) != ownerSilent || (len(n.executed) == 0) != ownerSilent {
+			t.Errorf("owner silent %t: %v, executed %v", ownerSilent, err, n.executed)
+		}
+	}
+}
+
 func TestALaggingNodeDoesNotReportAVolumeAsDeleted(t *testing.T) {
 	n := newFakeNode()
 	volumes := n.status.Cluster.Volumes

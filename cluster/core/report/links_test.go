@@ -96,6 +96,21 @@ func TestPointsAreUnknownUnlessAReplicaReports(t *testing.T) {
 	}
 }
 
+func TestOnlyItsOwnerConfirmsThatAVolumeIsStillAReplica(t *testing.T) {
+	w := newReplicaWorld()
+	w.State.Replication.Links[0].Replica = true
+	if v := w.status().Volumes[0]; !v.IsConfirmedReplica() {
+		t.Errorf("the owner reports: %+v", v.Replication)
+	}
+	w.Volumes[0].Owned = nil
+	for _, lastSeen := range []replication.Role{replication.Standalone, replication.Replica} {
+		w.news.Links[0].Role = lastSeen
+		if v := w.status().Volumes[0]; v.IsConfirmedReplica() {
+			t.Errorf("the owner is silent: %+v", v.Replication)
+		}
+	}
+}
+
 func TestAVolumeThatRunsOutOfSnapshotNumbersIsReported(t *testing.T) {
 	w := newReplicaWorld()
 	w.owner.PointsLeft = 364 * 24 * 60

@@ -55,7 +55,7 @@ func allClients(v *report.VolumeStatus) []any {
 		all = append(all, &v.Clients[i])
 	}
 	for _, x := range v.NVMe {
-		all = append(all, nvmeClient{Host: x.Host, Open: !v.IsReplica(), Transport: api.TransportNVMe,
+		all = append(all, nvmeClient{Host: x.Host, Open: !v.IsConfirmedReplica(), Transport: api.TransportNVMe,
 			Nodes: append([]string{}, x.Paths...)})
 	}
 	return all
