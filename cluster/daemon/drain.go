@@ -186,5 +186,5 @@ func (r *Runtime) tryUndrain(path string) error {
 	if err != nil {
 		return err
 	}
-	return os.Remove(path)
+	return os.RemoveAll(path) // the attempt of another term may have removed it
 }
