@@ -144,8 +144,8 @@ func (r *Runtime) handLeaderOver(ctx context.Context) error {
 // undrainAgain is the time between attempts to undo the drain.
 const undrainAgain = time.Second
 
-// undrain undoes the drain that the former process made in order to stop, as soon as the cluster agrees. It is called when this process has its lease
-// term.
+// undrain undoes the drain that the previous process made in order to stop, as soon as the cluster
+// agrees. It is called when this process gets its first lease term.
 func (r *Runtime) undrain() {
 	path := filepath.Join(r.opt.Dir, drainedFileName)
 	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
@@ -171,9 +171,6 @@ func (r *Runtime) undrain() {
 
 // tryUndrain returns nil when the drain is undone and the file that notes it is gone.
 func (r *Runtime) tryUndrain(path string) error {
-	if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
-		return nil // an earlier term of this process did it
-	}
 	ctx, cancel := context.WithTimeout(context.Background(), adminTimeout)
 	defer cancel()
 	leaving, err := inbox.Ask(ctx, &r.inbox, func() bool {
@@ -186,5 +183,5 @@ func (r *Runtime) tryUndrain(path string) error {
 	if err != nil {
 		return err
 	}
-	return os.RemoveAll(path) // the attempt of another term may have removed it
+	return os.Remove(path)
 }

@@ -119,7 +119,7 @@ type Runtime struct {
 	failed atomic.Pointer[error]
 	done   chan struct{} // closed when everything has ended
 	quit   chan struct{} // closed when stopping begins
-	once   sync.Once
+	once   struct{ quit, undrain sync.Once }
 	wg     sync.WaitGroup
 }
 
@@ -350,7 +350,7 @@ func (r *Runtime) Stop() {
 }
 
 func (r *Runtime) begin() {
-	r.once.Do(func() { close(r.quit) })
+	r.once.quit.Do(func() { close(r.quit) })
 	r.stop.Store(true)
 	r.inbox.Wake()
 }

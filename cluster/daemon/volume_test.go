@@ -170,6 +170,27 @@ func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 	n.until("the drain is undone", func(s *report.LocalStatus) bool { return s.Leader != 0 && !s.Nodes[n.index].Draining })
 }
 
+// Otherwise volumes would return to a node that is about to stop.
+func TestAStoppingNodeStaysDrainedInANewTerm(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 3, 0)
+	n := l.nodes[0]
+	l.must(n.r.handOver(l.within(patience), &membership.State{}, false))
+	row := func() (row membership.Node) {
+		n.inspect(func(r *Runtime) { row = *r.node.State().Node(r.id.Node) })
+		return row
+	}
+	before := row()
+	l.nodes[1].propose(&membership.NodeRevoke{Node: before.ID, Term: before.Term, Yes: []raid.NodeID{1, 2, 3}})
+	n.until("it has a new term", func(*report.LocalStatus) bool { return row().Term > before.Term && row().Held })
+	for range 3 { // these commit after anything that the new term has proposed
+		n.propose(&membership.SetDraining{Node: 2})
+	}
+	if !row().Draining {
+		t.Error("the new term has ended the drain")
+	}
+}
+
 // TestADrainDoesNotWaitForWhatNobodyCanServe: its disk is missing, whoever owns it.
 func TestADrainDoesNotWaitForWhatNobodyCanServe(t *testing.T) {
 	t.Parallel()
