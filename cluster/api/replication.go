@@ -120,6 +120,9 @@ type Replication struct {
 	Retention       Retention `json:"retention" doc:"What this side keeps while it is the replica"`
 	Transfer        *Transfer `json:"transfer,omitempty" doc:"Present while a point is in transit"`
 
+	// RoleUnconfirmed matters because only the block map records a promotion.
+	RoleUnconfirmed bool `json:"role_unconfirmed,omitempty" doc:"The owner does not report, so role may be outdated"`
+
 	Loss string `json:"loss,omitempty" doc:"After a dry run of new settings: the recovery points that they delete"`
 }
 

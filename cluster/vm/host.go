@@ -99,6 +99,10 @@ func RefuseReplica(v *api.Volume) error {
 	if v.Replication == nil || v.Replication.Role != api.RoleReplica {
 		return nil
 	}
+	if v.Replication.RoleUnconfirmed { // it may hold the only copy of writes since a promotion
+		return refusal.Fail(refusal.Refused, "Find out why with clade status.",
+			"volume %s may be a replica: its owner does not report", v.Name)
+	}
 	return refusal.Fail(refusal.Refused, "To fail over: "+refusal.Command("replication", "promote", v.Name)+"\n"+
 		"If it is no longer needed: "+refusal.Command("volume", "delete", v.Name), "volume %s is a replica", v.Name)
 }

@@ -118,7 +118,7 @@ func TestNVMeHostsProtectAReplicaThatMayHaveBeenPromoted(t *testing.T) {
 		v := &n.status.Cluster.Volumes[0]
 		v.NVMe = []api.NVMeAttachment{{Host: "web"}}
 		v.Replication = &api.Replication{Role: api.RoleReplica, State: api.ReplicationStopped,
-			PointsUnknown: ownerSilent}
+			RoleUnconfirmed: ownerSilent}
 		_, err := New(n).DeleteVolume(t.Context(), "db", api.DeleteOptions{})
 		if api.HasCode(err, api.CodeInUse) != ownerSilent || (len(n.executed) == 0) != ownerSilent {
 			t.Errorf("owner silent %t: %v, executed %v", ownerSilent, err, n.executed)

@@ -116,6 +116,7 @@ func GroupReplication(members []*api.Replication) *api.Replication {
 	for _, r := range members {
 		out.PeerGroup = cmp.Or(out.PeerGroup, r.PeerGroup)
 		out.Transfer = addTransfer(out.Transfer, r.Transfer)
+		out.RoleUnconfirmed = out.RoleUnconfirmed || r.RoleUnconfirmed
 		if outside(r) {
 			continue
 		}

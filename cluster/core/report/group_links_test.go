@@ -32,7 +32,7 @@ func TestTheLinkOfAGroupSumsUpItsMembers(t *testing.T) {
 	}
 	const complete = "lag_seconds:5,|points:2|current_point:p1|!empty|!damaged|!own|!points_unknown|!warnings"
 	check(t, firstGroup, []situation{
-		{"all are up to date", unchanged, "role:replica|state:idle|" + complete},
+		{"all are up to date", unchanged, "role:replica|!role_unconfirmed|state:idle|" + complete},
 		{"one is at another point", func(w *scene) { w.side(2).Current = "p0" }, "!current_point"},
 		{"the first has no point", func(w *scene) { w.side(1).Complete = false }, "empty:true"},
 		{"the last has no point", func(w *scene) { w.side(2).Complete = false }, "empty:true"},
@@ -44,7 +44,7 @@ func TestTheLinkOfAGroupSumsUpItsMembers(t *testing.T) {
 			"state:needs_resync,message:volume e7.2:"},
 		{"the last does not report, and the first is worse", func(w *scene) {
 			w.side(1).State, w.thin(2).Replication = replication.NeedsResync, nil
-		}, "state:needs_resync|points_unknown"},
+		}, "state:needs_resync|points_unknown|role_unconfirmed"},
 		{"only the first has its own data", func(w *scene) { w.side(1).Resync = true }, "!own"},
 		{"only the last has its own data", func(w *scene) { w.side(2).Resync = true }, "!own"},
 		{"a promotion is half done", func(w *scene) { w.side(1).Role = replication.Primary }, "role:replica"},

@@ -132,7 +132,7 @@ func (l *linkFacts) status(nowMs int64) *api.Replication {
 			out.Points, out.CurrentPoint, out.Own = o.Points, o.Current, o.Resync
 		}
 	}
-	out.Role = api.RolePrimary
+	out.Role, out.RoleUnconfirmed = api.RolePrimary, l.owner == nil
 	if replica {
 		out.Role = api.RoleReplica
 	}

@@ -103,10 +103,12 @@ func TestOnlyItsOwnerConfirmsThatAVolumeIsStillAReplica(t *testing.T) {
 		t.Errorf("the owner reports: %+v", v.Replication)
 	}
 	w.Volumes[0].Owned = nil
-	for _, lastSeen := range []replication.Role{replication.Standalone, replication.Replica} {
-		w.news.Links[0].Role = lastSeen
-		if v := w.status().Volumes[0]; v.IsConfirmedReplica() {
-			t.Errorf("the owner is silent: %+v", v.Replication)
+	for _, started := range []bool{true, false} {
+		for _, lastSeen := range []replication.Role{replication.Standalone, replication.Replica} {
+			w.State.Replication.Links[0].Started, w.news.Links[0].Role = started, lastSeen
+			if v := w.status().Volumes[0]; !v.IsReplica() || v.IsConfirmedReplica() {
+				t.Errorf("the owner is silent: %+v", v.Replication)
+			}
 		}
 	}
 }

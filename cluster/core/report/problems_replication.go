@@ -167,10 +167,10 @@ func (v *VolumeStatus) IsReplica() bool {
 	return v.Replication != nil && v.Replication.Role == api.RoleReplica
 }
 
-// IsConfirmedReplica is IsReplica for checks that protect hosts. Only the block map records a
-// promotion, so a promoted volume can appear as a replica while its owner does not report.
+// IsConfirmedReplica is IsReplica for checks that protect hosts: a promoted volume can appear as a
+// replica while its owner does not report.
 func (v *VolumeStatus) IsConfirmedReplica() bool {
-	return v.IsReplica() && !v.Replication.PointsUnknown
+	return v.IsReplica() && !v.Replication.RoleUnconfirmed
 }
 
 // Peer returns the peer of that name, or nil.
