@@ -287,7 +287,7 @@ func (r *Runtime) execute(rd *core.Effects) {
 		r.stats.event(e)
 		r.events.observed(e)
 		if e.Kind == core.EventBooted {
-			r.once.undrain.Do(r.undrain) // a later term must not undo the drain of this process's stop
+			r.undrainOnce.Do(r.undrain) // a later term must not undo the drain of this process's stop
 		}
 	}
 	if rd.Stop != nil {

@@ -183,5 +183,5 @@ func (r *Runtime) tryUndrain(path string) error {
 	if err != nil {
 		return err
 	}
-	return os.Remove(path)
+	return os.RemoveAll(path) // a file that someone has deleted is no reason to end the drain again
 }

@@ -115,11 +115,12 @@ type Runtime struct {
 
 	startedMs int64 // CLOCK_REALTIME
 
+	undrainOnce sync.Once
+
 	stop   atomic.Bool
 	failed atomic.Pointer[error]
 	done   chan struct{} // closed when everything has ended
 	quit   chan struct{} // closed when stopping begins
-	once   struct{ quit, undrain sync.Once }
 	wg     sync.WaitGroup
 }
 
@@ -350,8 +351,9 @@ func (r *Runtime) Stop() {
 }
 
 func (r *Runtime) begin() {
-	r.once.quit.Do(func() { close(r.quit) })
-	r.stop.Store(true)
+	if !r.stop.Swap(true) {
+		close(r.quit)
+	}
 	r.inbox.Wake()
 }
 

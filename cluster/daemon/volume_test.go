@@ -170,6 +170,13 @@ func TestADrainIsUndoneThoughThatFailsAtFirst(t *testing.T) {
 	n.until("the drain is undone", func(s *report.LocalStatus) bool { return s.Leader != 0 && !s.Nodes[n.index].Draining })
 }
 
+// Otherwise the node would retry forever, and end every drain that an operator starts.
+func TestADrainIsUndoneThoughItsFileWasDeleted(t *testing.T) {
+	t.Parallel()
+	l := readyLab(t, 1, 0)
+	l.must(l.nodes[0].r.tryUndrain(filepath.Join(t.TempDir(), drainedFileName)))
+}
+
 // Otherwise volumes would return to a node that is about to stop.
 func TestAStoppingNodeStaysDrainedInANewTerm(t *testing.T) {
 	t.Parallel()
@@ -183,7 +190,7 @@ func TestAStoppingNodeStaysDrainedInANewTerm(t *testing.T) {
 	before := row()
 	l.nodes[1].propose(&membership.NodeRevoke{Node: before.ID, Term: before.Term, Yes: []raid.NodeID{1, 2, 3}})
 	n.until("it has a new term", func(*report.LocalStatus) bool { return row().Term > before.Term && row().Held })
-	for range 3 { // these commit after anything that the new term has proposed
+	for range 3 { // gives a proposal of the new term the time to commit
 		n.propose(&membership.SetDraining{Node: 2})
 	}
 	if !row().Draining {
