@@ -91,6 +91,8 @@ func planAdded(st *membership.State, status *report.Status, row *membership.Link
 			break
 		} else if r.Role != api.RoleReplica {
 			return "", refusal.New("", "group %s is not a replica in cluster %s", g.Name, st.Name)
+		} else if r.RoleUnconfirmed { // the group may have been promoted
+			return "", refusal.New("", "an owner of group %s does not report in cluster %s", g.Name, st.Name)
 		}
 		addBeside(row, &other)
 		return g.Name, nil

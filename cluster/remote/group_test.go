@@ -127,4 +127,8 @@ func expectNoAdditions(t *testing.T, s *site) {
 	expectError(t, err, "is not a replica")
 	_, err = planAdded(s.state(), status, &membership.Link{Peer: newID()}, far)
 	expectError(t, err, "no replicas")
+	restarted := &report.Status{Volumes: []report.VolumeStatus{{ID: member.Vol,
+		Replication: &api.Replication{Role: api.RoleReplica, RoleUnconfirmed: true}}}}
+	_, err = planAdded(s.state(), restarted, &membership.Link{Peer: member.Peer}, far)
+	expectError(t, err, "does not report")
 }

@@ -9,7 +9,6 @@ import (
 	"slices"
 	"strings"
 
-	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/membership"
 	"clade/raid"
@@ -51,6 +50,12 @@ func (p *session) addLabels(st *membership.State, mine *poll) {
 			added++
 		}
 	}
+}
+
+// isConfirmedReplica reports whether a peer may change a volume's name, labels and settings.
+func (s *Service) isConfirmedReplica(vol raid.VolumeID) bool {
+	v := s.status.Load().Volume(vol)
+	return v != nil && v.IsConfirmedReplica()
 }
 
 // followPrimary updates a replica's name and labels, and makes it strict if its primary is. The
@@ -104,11 +109,10 @@ func (p *session) planIdentity(st *membership.State, id membership.UUID, far *of
 // A name from before the promotion is the other site's own, and is only noted.
 func (p *session) followRename(ctx context.Context, st *membership.State, row *membership.Link, far *linkInfo) {
 	promoted := far.View.Role == replication.Primary
-	mine := replicationOf(p.s.status.Load(), row.Vol)
 	switch {
 	case !p.running(st, row),
 		far.OwnName != "" && (&membership.VolumeRename{Name: far.OwnName}).Valid() != nil,
-		promoted && (mine == nil || mine.Role != api.RoleReplica): // a peer never renames a primary
+		promoted && !p.s.isConfirmedReplica(row.Vol): // a peer never renames a primary
 		return
 	}
 	_ = p.s.local.edit(ctx, func(st *membership.State) (*membership.ReplicationEdit, error) {

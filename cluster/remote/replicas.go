@@ -7,7 +7,6 @@ import (
 	"slices"
 	"sync"
 
-	"clade/cluster/api"
 	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/refusal"
@@ -36,7 +35,7 @@ func (p *session) reconcile(st *membership.State, theirs *poll) {
 				l.Group.PeerName = peerGroup(l, far)
 			})
 		case far != nil && far.Offer != nil && far.View != nil && far.View.Role == replication.Primary && row.Replica:
-			if v := replicationOf(p.s.status.Load(), row.Vol); v != nil && v.Role == api.RoleReplica {
+			if p.s.isConfirmedReplica(row.Vol) {
 				p.followPrimary(ctx, st, &row, far.Offer)
 			}
 		case far != nil && far.View != nil && !row.Replica && far.OwnName != row.ReplicaName:

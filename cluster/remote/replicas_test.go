@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"clade/cluster/api"
+	"clade/cluster/core/replication"
 	"clade/cluster/core/report"
 	"clade/cluster/core/wire"
 	"clade/membership"
@@ -121,6 +122,31 @@ func TestARenameAfterAFailoverReachesTheOriginal(t *testing.T) {
 	check(t, dr.promote(replica, api.PromoteOptions{}))
 	rename("v5", "v1")
 	rename("db", "db")
+}
+
+// After a restart, a promoted volume appears as a replica until its owner reports.
+func TestAPeerRenamesOnlyConfirmedReplicas(t *testing.T) {
+	waitsLong(t)
+	prod, dr, _, replica, _ := linkedSites(t)
+	check(t, dr.promote(replica, api.PromoteOptions{Force: true})) // so the running services rename nothing
+	prod.awaitState(1, api.ReplicationSplitBrain)
+	dr.awaitState(20, api.ReplicationSplitBrain)
+	for _, at := range []*site{prod, dr} {
+		node := at.any()
+		for _, unconfirmed := range []bool{true, false} {
+			st := at.state()
+			row := st.Replication.Links[0]
+			s := New(node.local.Node, node.opt) // it does not run, so it keeps this status
+			s.status.Store(&report.Status{Volumes: []report.VolumeStatus{{ID: row.Vol,
+				Replication: &api.Replication{Role: api.RoleReplica, RoleUnconfirmed: unconfirmed}}}})
+			far := offered(1, "db", 1, mib)
+			far.ID, far.OwnName = replication.ID(row.ID), "db"
+			newSession(at.ctx(), s, row.Peer).reconcile(st, &poll{Links: []linkInfo{far}})
+			if name := at.state().Volume(row.Vol).Name; (name == "db") == unconfirmed {
+				t.Errorf("%s, role unconfirmed %v: the volume is named %s", st.Name, unconfirmed, name)
+			}
+		}
+	}
 }
 
 func TestANewLimitReachesARunningTransfer(t *testing.T) {
