@@ -22,7 +22,7 @@ export CGO_ENABLED = 0
 # wait, so they run more tests at a time than there are cores, but not so many that nodes miss their deadlines.
 # "guests" runs alone: a starved emulator spends its share of a core on the guest's timers, which doubles its CPU time.
 # Containers and the browser belong to it too, because the nodes of labs have a high priority, and would starve them.
-# The slowest packages start first, except for upgrade: CI builds the earlier releases meanwhile.
+# The slowest packages start first.
 PURE := clade/(aoe|aoe/initiator/(drivers|load/register)|raid.*|membership.*|cluster/(api|refusal|core.*)|store/disktest|integration/(sim|diskwork|growth|tidy|portability))
 DISK := clade/(store|store/(device|raftlog)|cluster/daemon/disks/runner|cluster/local/diskformat|integration/torture)
 SLOW := ./cluster/daemon ./cmd/clade ./cluster/admin ./cluster/remote
@@ -49,7 +49,7 @@ flags-quick  := -p 4 -parallel 4
 flags-sample := -p 3 -run 'SurvivesTheLossOfItsOwner|AllNodesRestart|TestScripts|TestFixedSeeds'
 TEST    = $(GO) test -json -vet=off -timeout $(TIMEOUT)
 SUMMARY = $(GO) run ./integration/need/summary
-GOLANGCI ?= $(GO) run github.com/golangci/golangci-lint/v2/cmd/golangci-lint@v2.16.0
+GOLANGCI ?= $(GO) tool -modfile=.ci/lint.mod golangci-lint
 SLOW_PHASES := $(shell grep -o '^[a-z][^ ]*' .ci/slow-tests | sort -u)
 
 .DEFAULT_GOAL := help
