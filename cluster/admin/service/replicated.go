@@ -192,6 +192,14 @@ func (g gateway) awaitRunning(ctx context.Context, it *replicated, shows func(*a
 	return x, err
 }
 
+// awaitRole is awaitOwners for a command that needs no owner if the role is confirmed.
+func (g gateway) awaitRole(ctx context.Context, it *replicated) (*replicated, error) {
+	if it.link == nil || !it.link.RoleUnconfirmed {
+		return it, nil
+	}
+	return g.awaitOwners(ctx, it, isReported)
+}
+
 // awaitOwners precedes a command that needs the members' owners; ready is isServed or isReported.
 // Without an owner, the command would wait for longer than its client does.
 func (g gateway) awaitOwners(ctx context.Context, it *replicated, ready func(*report.VolumeStatus) bool) (

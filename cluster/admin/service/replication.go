@@ -169,6 +169,9 @@ func (r *Replication) Start(ctx context.Context, ref Ref, spec api.ReplicationSp
 	if err == nil {
 		err = checkStart(st, it, spec)
 	}
+	if err == nil {
+		it, err = r.cluster.awaitRole(ctx, it)
+	}
 	if err != nil {
 		return nil, false, err
 	}
@@ -265,14 +268,15 @@ func checkSettings(interval, alert int64, keep api.Retention) error {
 
 // Update changes the settings on this side. The peer's settings are its own.
 func (r *Replication) Update(ctx context.Context, ref Ref, change api.ReplicationUpdate) (*api.Replication, error) {
-	it, err := r.findWhole(ctx, ref, "set")
+	find := r.findWhole
+	if changesRetention(change) { // the role decides which recovery points are deleted
+		find = r.findWithRoles
+	}
+	it, err := find(ctx, ref, "set")
 	if err != nil {
 		return nil, err
 	}
 	applied, err := checkUpdate(it.link, change)
-	if err == nil && changesRetention(change) {
-		_, err = r.cluster.awaitOwners(ctx, it, isServed)
-	}
 	if err == nil && change.DryRun {
 		planned := *it.link
 		planned.Loss = r.retentionLoss(ctx, it, change)
@@ -336,16 +340,13 @@ func (r *Replication) Stop(ctx context.Context, ref Ref, opt api.ActionOptions) 
 
 // Sync takes a recovery point, and returns when all of it has arrived at the replica.
 func (r *Replication) Sync(ctx context.Context, ref Ref) (*api.Result, error) {
-	it, err := r.findWhole(ctx, ref, "sync")
+	it, err := r.findWithRoles(ctx, ref, "sync")
 	if err != nil {
 		return nil, err
 	}
 	if it.link.Role != api.RolePrimary {
 		return nil, fail(api.CodeConflict, "run the command on the primary, "+report.FarSide(it.link),
 			"%s is a replica", it)
-	}
-	if _, err := r.cluster.awaitOwners(ctx, it, isServed); err != nil {
-		return nil, err
 	}
 	if err := r.audited(ctx, it, "sync", "", r.links.Sync(ctx, it.id)); err != nil {
 		return nil, err
@@ -393,6 +394,9 @@ func DeletionWarning(v *report.VolumeStatus) string {
 		return ""
 	case x.Role == api.RolePrimary:
 		return fmt.Sprintf("Its replica, %s, is kept but no longer updated.", report.FarSide(x))
+	case x.RoleUnconfirmed:
+		return fmt.Sprintf("Its owner does not report, so it may have been promoted, and hold writes that %s lacks.",
+			report.FarSide(x))
 	default:
 		return fmt.Sprintf("It is the replica of %s, which will no longer be protected.", report.FarSide(x))
 	}

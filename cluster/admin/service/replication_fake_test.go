@@ -180,6 +180,10 @@ func (f *fakeSite) Start(_ context.Context, it membership.Replicated, _ api.Repl
 	return f.record("start", it)
 }
 
+func (f *fakeSite) Set(_ context.Context, it membership.Replicated, _ api.ReplicationUpdate) error {
+	return f.record("set", it)
+}
+
 func (f *fakeSite) Stop(_ context.Context, it membership.Replicated) error {
 	return f.record("stop", it)
 }

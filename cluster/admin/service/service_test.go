@@ -28,6 +28,9 @@ type fakeNode struct {
 	onBarrier func()
 	onExecute func()
 	copies    *snapcopy.Supervisor
+
+	early      report.Status // replaces the cluster's status until earlyUntil
+	earlyUntil time.Time
 }
 
 func newFakeNode() *fakeNode {
@@ -45,6 +48,9 @@ func (n *fakeNode) Status(_ context.Context, seen *Status, _ ...string) (*Status
 		time.Sleep(time.Second)
 	}
 	st := n.status
+	if time.Now().Before(n.earlyUntil) {
+		st.Cluster = n.early
+	}
 	st.Cluster.Volumes = slices.Clone(st.Cluster.Volumes)
 	return &st, nil
 }

@@ -114,6 +114,10 @@ func (s Site) Sync(ctx context.Context, peer string, opt api.SiteSyncOptions) (*
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(time.Duration(opt.TimeoutMs)*time.Millisecond, math.MaxInt64))
 	defer cancel()
 	out, _ := repeat(c.items, syncParallelism, func(it *replicated) (*api.Result, error) {
+		it, err := s.service.cluster.awaitRole(ctx, it)
+		if err != nil {
+			return nil, err
+		}
 		if it.link != nil && it.link.Role == api.RoleReplica {
 			return nil, skipped("it is a replica")
 		}
