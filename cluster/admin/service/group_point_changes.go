@@ -81,7 +81,7 @@ func (s Groups) keepRestOfPoint(ctx context.Context, st *Status, v *report.Volum
 // checkDeletesNoPoint refuses to delete one member's snapshot of a recovery point. The owner itself
 // refuses that for the points that a replica's retention keeps.
 func (s Groups) checkDeletesNoPoint(ctx context.Context, st *Status, v *report.VolumeStatus, x *wire.Snapshot) error {
-	if x.Received && v.IsReplica() && v.Replication.State != api.ReplicationStopped {
+	if x.Received && v.IsConfirmedReplica() && v.Replication.State != api.ReplicationStopped {
 		return nil
 	}
 	point, err := s.pointWith(ctx, st, v, x)

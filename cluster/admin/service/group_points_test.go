@@ -71,6 +71,19 @@ func TestPartOfARecoveryPointIsNeverDeleted(t *testing.T) {
 	}
 }
 
+func TestAnUnconfirmedReplicaKeepsThePartsOfItsRecoveryPoints(t *testing.T) {
+	for _, unconfirmed := range []bool{true, false} {
+		g, s := newPromotedGroup(t)
+		g.snapshots.Snapshots[0].Received = true
+		g.status.Cluster.Volumes[0].Replication = &api.Replication{Role: api.RoleReplica, RoleUnconfirmed: unconfirmed}
+		q := &wire.SnapshotRequest{Op: wire.SnapshotDelete, Name: "monday"}
+		// The owner of a confirmed replica decides.
+		if _, err := NewGroups(s).ProtectPoint(t.Context(), 1, q); (err != nil) != unconfirmed {
+			t.Errorf("role unconfirmed %v: %v", unconfirmed, err)
+		}
+	}
+}
+
 func TestThePointsOfADamagedMemberAreSuspect(t *testing.T) {
 	for lost, want := range []bool{false, true} {
 		g, s := newPromotedGroup(t)

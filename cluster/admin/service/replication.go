@@ -340,13 +340,22 @@ func (r *Replication) Stop(ctx context.Context, ref Ref, opt api.ActionOptions) 
 
 // Sync takes a recovery point, and returns when all of it has arrived at the replica.
 func (r *Replication) Sync(ctx context.Context, ref Ref) (*api.Result, error) {
-	it, err := r.findWithRoles(ctx, ref, "sync")
+	it, err := r.findWhole(ctx, ref, "sync")
+	if err == nil {
+		it, err = r.cluster.awaitRole(ctx, it)
+	}
+	if err == nil {
+		err = it.checkLinked() // the replication may have ended meanwhile
+	}
 	if err != nil {
 		return nil, err
 	}
 	if it.link.Role != api.RolePrimary {
 		return nil, fail(api.CodeConflict, "run the command on the primary, "+report.FarSide(it.link),
 			"%s is a replica", it)
+	}
+	if _, err := r.cluster.awaitOwners(ctx, it, isServed); err != nil {
+		return nil, err
 	}
 	if err := r.audited(ctx, it, "sync", "", r.links.Sync(ctx, it.id)); err != nil {
 		return nil, err

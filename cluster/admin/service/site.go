@@ -114,20 +114,24 @@ func (s Site) Sync(ctx context.Context, peer string, opt api.SiteSyncOptions) (*
 	ctx, cancel := context.WithTimeout(ctx, cmp.Or(time.Duration(opt.TimeoutMs)*time.Millisecond, math.MaxInt64))
 	defer cancel()
 	out, _ := repeat(c.items, syncParallelism, func(it *replicated) (*api.Result, error) {
-		it, err := s.service.cluster.awaitRole(ctx, it)
-		if err != nil {
-			return nil, err
-		}
-		if it.link != nil && it.link.Role == api.RoleReplica {
-			return nil, skipped("it is a replica")
-		}
-		result, err := s.each.Sync(ctx, it.ref())
-		if err != nil && errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		result, err := s.sync(ctx, it)
+		if err != nil && !errors.As(err, new(skipped)) && errors.Is(ctx.Err(), context.DeadlineExceeded) {
 			err = errors.New("the recovery point has not arrived in time")
 		}
 		return result, err
 	})
 	return out, nil
+}
+
+func (s Site) sync(ctx context.Context, it *replicated) (*api.Result, error) {
+	it, err := s.service.cluster.awaitRole(ctx, it)
+	if err != nil {
+		return nil, err
+	}
+	if it.link != nil && it.link.Role == api.RoleReplica {
+		return nil, skipped("it is a replica")
+	}
+	return s.each.Sync(ctx, it.ref())
 }
 
 // Verify verifies all volumes, and has an outcome for each member of a group.

@@ -91,6 +91,17 @@ func TestCommandsWaitForTheRoleOfAPromotedVolume(t *testing.T) {
 	})
 }
 
+func TestASyncDoesNotWaitForTheOwnerOfAConfirmedReplica(t *testing.T) {
+	forVolumeAndGroup(t, "sync", func(t *testing.T, f *fakeSite, add adder) {
+		ref := add("web", replica(idle))
+		unserved(f)
+		result, err := f.service.Replication.Sync(t.Context(), ref)
+		f.expect(t, "", "^conflict.*on the primary", result, err)
+		all, err := f.site().Sync(t.Context(), "prod", api.SiteSyncOptions{})
+		f.expect(t, "", `"skipped":"it is a replica"`, all, err)
+	})
+}
+
 func TestADeletionWarnsThatAnUnconfirmedReplicaMayBePromoted(t *testing.T) {
 	for _, unconfirmed := range []bool{true, false} {
 		x := replica(idle)

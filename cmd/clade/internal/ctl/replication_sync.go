@@ -109,7 +109,7 @@ func lastTransfer(ctx context.Context, t *Target, limit time.Duration) (lagging 
 		case x == nil:
 		case x.Role == api.RolePrimary && x.Peer == "":
 			why = "its peer has been removed"
-		case x.Role == api.RolePrimary:
+		case x.Role == api.RolePrimary, x.RoleUnconfirmed: // it may have been promoted
 			why = cmp.Or(failures[v.Address], failures["group "+x.Group])
 			open := slices.ContainsFunc(v.Clients, func(c report.ClientStatus) bool { return c.Open })
 			if why == "" && (open || len(connectedOverNVMe(v)) > 0) {

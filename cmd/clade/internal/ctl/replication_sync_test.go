@@ -7,6 +7,7 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -36,5 +37,24 @@ func TestASlowSyncShowsItsProgress(t *testing.T) {
 	})
 	if err != nil || !strings.HasSuffix(line, "e7.1 sending in full (25%), 50 kB/s; 2 volumes left\n") {
 		t.Errorf("%q, %v", line, err)
+	}
+}
+
+func TestTheLastTransferReportsAVolumeThatMayBePromoted(t *testing.T) {
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			_, _ = io.WriteString(w, `{"outcomes": [{"address": "e7.1", "error": "not served"},
+				{"address": "e7.2", "skipped": "it is a replica"}]}`)
+			return
+		}
+		_, _ = io.WriteString(w, `{"peers": [{"name": "dr", "volumes": ["e7.1", "e7.2"]}], "volumes": [
+			{"address": "e7.1", "replication": {"peer": "dr", "role": "replica", "role_unconfirmed": true}},
+			{"address": "e7.2", "replication": {"peer": "dr", "role": "replica", "role_unconfirmed": true}}]}`)
+	}))
+	defer node.Close()
+	target := &Target{addr: strings.TrimPrefix(node.URL, "http://"), notices: waitNotices{cmd: &cobra.Command{}}}
+	lagging, err := lastTransfer(t.Context(), target, time.Minute)
+	if err != nil || len(lagging) != 1 || lagging[0].Address != "e7.1" {
+		t.Errorf("%+v, %v", lagging, err)
 	}
 }
